@@ -1,6 +1,6 @@
 /** The lower bound for starting pods on Docker: two containers per pod, without a network, mounts or a kubelet. */
 import Docker from "dockerode";
-import { sharedShims, withShimGroup } from "../../src/node/docker/shim_groups.ts";
+import { sharedShimCount, withShimGroup } from "../../src/node/docker/shim_groups.ts";
 import type { DockerInNamespace } from "../../test/e2e/support/docker_in_namespace.ts";
 import { image } from "./nodes.ts";
 
@@ -17,7 +17,7 @@ export class DockerFloor {
     const fromMs = performance.now();
     return Promise.all(
       Array.from({ length: pairs }, async (_, index) => {
-        const group = `floor${index % sharedShims}`;
+        const group = `floor${index % sharedShimCount}`;
         await this.#run(group);
         await this.#run(group);
         return performance.now() - fromMs;

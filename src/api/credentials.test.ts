@@ -92,13 +92,13 @@ test("a renewal is repeated at the next start if it wrote the key but not the ce
   await expect(loadCertificateAt(now + 300 * dayMs, powerCutAt("apiserver.crt"))).rejects.toThrow("no power");
   expect(readFileSync(join(dataDir, "pki", "apiserver.crt"), "utf8")).toBe(first.certificatePem);
   const second = await loadCertificateAt(now);
-  expect(await pki.matches(second)).toBe(true);
+  expect(await pki.keyMatchesCertificate(second)).toBe(true);
   expect(await loadCertificateAt(now)).toEqual(second);
 });
 
 test("the CA is created again if its first creation was interrupted", async () => {
   await expect(loadCa(pki, { ...options(), disk: powerCutAt("ca.crt") })).rejects.toThrow("no power");
-  expect(await pki.matches(await loadCa(pki, options()))).toBe(true);
+  expect(await pki.keyMatchesCertificate(await loadCa(pki, options()))).toBe(true);
 });
 
 test("a damaged CA is not replaced, and the error explains how to restore it", async () => {

@@ -268,7 +268,7 @@ async function readPair(
     certificatePem: decoder.decode(await disk.readFile(certificate)),
     privateKeyPem: decoder.decode(await disk.readFile(key)),
   };
-  return (await pki.matches(pair)) ? pair : "mismatch";
+  return (await pki.keyMatchesCertificate(pair)) ? pair : "mismatch";
 }
 
 /**

@@ -37,7 +37,7 @@ export class ControllerMetrics {
         this.#adds.add(labels);
         phaseStartMs.set(key, this.#clock.monotonicMs());
       },
-      taken: (key) => {
+      dequeued: (key) => {
         this.#queueDurations.observe(secondsInPhase(key), labels);
         phaseStartMs.set(key, this.#clock.monotonicMs());
       },

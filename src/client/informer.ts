@@ -122,7 +122,7 @@ export class Informer<T extends KubeObject> {
       } catch (error) {
         if (signal.aborted) return;
         const isAbsent = this.#isOptional && error instanceof StatusError && [403, 404].includes(error.code);
-        if (isAbsent) this.#noteSynced();
+        if (isAbsent) this.#markSynced();
         this.#log[isAbsent ? "debug" : "warn"]("list or watch failed; listing again", { error: describeError(error) });
       }
       failures = clock.monotonicMs() - startedMs > backoffResetAfterMs ? 0 : failures + 1;
@@ -180,10 +180,10 @@ export class Informer<T extends KubeObject> {
       } else if (oldMetadata.resourceVersion !== metadata.resourceVersion) this.#put(key, item, old);
     }
     for (const [key, deletedObject] of unlistedObjects) this.#remove(key, deletedObject);
-    this.#noteSynced();
+    this.#markSynced();
   }
 
-  #noteSynced(): void {
+  #markSynced(): void {
     this.#isSynced = true;
     this.#resolveSynced();
   }
@@ -240,17 +240,17 @@ const maxBackoffMs = 30_000;
 const backoffResetAfterMs = 120_000;
 
 class Index<T extends KubeObject> {
-  readonly #values: (object: Observed<T>) => readonly string[];
+  readonly #indexFunction: (object: Observed<T>) => readonly string[];
   readonly #keysByValue = new Map<string, Set<string>>();
   readonly #valuesByKey = new Map<string, readonly string[]>();
   readonly #sortedKeysByValue = new Map<string, readonly string[]>();
 
   constructor(values: (object: Observed<T>) => readonly string[]) {
-    this.#values = values;
+    this.#indexFunction = values;
   }
 
   put(key: string, object: Observed<T>): void {
-    const values = this.#values(object);
+    const values = this.#indexFunction(object);
     const before = this.#valuesByKey.get(key);
     if (before !== undefined && before.length === values.length && before.every((value, n) => value === values[n]))
       return;

@@ -59,7 +59,7 @@ export class Informers {
   }
 
   /** Resolves when all informers have stopped after the signal was aborted. */
-  async ended(): Promise<void> {
+  async stopped(): Promise<void> {
     await Promise.all(this.#running);
   }
 }

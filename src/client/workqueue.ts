@@ -4,7 +4,7 @@ import { backoffDelayMs } from "../lib/backoff.ts";
 /** Receives a callback as each key moves through the queue. */
 export interface QueueObserver {
   added(key: string): void;
-  taken(key: string): void;
+  dequeued(key: string): void;
   done(key: string): void;
 }
 
@@ -64,7 +64,7 @@ export class WorkQueue {
       return;
     }
     this.#processing.add(key);
-    this.#observer?.taken(key);
+    this.#observer?.dequeued(key);
     worker(key);
   }
 
@@ -110,7 +110,7 @@ export class WorkQueue {
     if (key === undefined) return new Promise((resolve) => this.#idleWorkers.push(resolve));
     this.#queue.delete(key);
     this.#processing.add(key);
-    this.#observer?.taken(key);
+    this.#observer?.dequeued(key);
     return Promise.resolve(key);
   }
 

@@ -126,7 +126,7 @@ export async function startControllers(options: ControllersOptions, signal: Abor
   if (options.onlyApi !== true) running.push(...startClusterControllers(context, clusterDns, signal));
   informers.start(signal);
   await Promise.all(running);
-  await informers.ended();
+  await informers.stopped();
 }
 
 function startClusterControllers(

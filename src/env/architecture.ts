@@ -8,16 +8,16 @@ export type Architecture = "amd64" | "arm64";
 
 interface ArchitectureNames {
   /** `process.arch`, also used in the names of npm packages. */
-  readonly node: string;
+  readonly nodeJs: string;
   /** `uname -m`, also used in Debian's library directories. */
-  readonly machine: string;
+  readonly uname: string;
   /** `e_machine` in an ELF header. */
   readonly elfMachine: number;
 }
 
 export const architectureNames: Readonly<Record<Architecture, ArchitectureNames>> = {
-  amd64: { node: "x64", machine: "x86_64", elfMachine: 62 },
-  arm64: { node: "arm64", machine: "aarch64", elfMachine: 183 },
+  amd64: { nodeJs: "x64", uname: "x86_64", elfMachine: 62 },
+  arm64: { nodeJs: "arm64", uname: "aarch64", elfMachine: 183 },
 };
 
 export const architectures: readonly Architecture[] = ["amd64", "arm64"];
@@ -25,7 +25,7 @@ export const architectures: readonly Architecture[] = ["amd64", "arm64"];
 /** Accepts Go's name, `process.arch` and `uname -m`. Returns undefined for any other architecture. */
 export function parseArchitecture(name: string): Architecture | undefined {
   return architectures.find((candidate) =>
-    [candidate, architectureNames[candidate].node, architectureNames[candidate].machine].includes(name),
+    [candidate, architectureNames[candidate].nodeJs, architectureNames[candidate].uname].includes(name),
   );
 }
 

@@ -38,14 +38,14 @@ export function sleep(clock: Clock, delayMs: number, signal?: AbortSignal): Prom
  * Returns the time until the next multiple of `everyMs`. Polling loops use it so that they all wake the process at the
  * same moments, because waking up costs more CPU than most polls do.
  */
-export function untilNextTickMs(clock: Clock, everyMs: number): number {
-  const leftMs = everyMs - (clock.monotonicMs() % everyMs);
+export function untilNextTickMs(clock: Clock, intervalMs: number): number {
+  const leftMs = intervalMs - (clock.monotonicMs() % intervalMs);
   // If the timer fired slightly early, count it as this tick and wait for the next one.
-  return leftMs < everyMs / 100 ? leftMs + everyMs : leftMs;
+  return leftMs < intervalMs / 100 ? leftMs + intervalMs : leftMs;
 }
 
-export function nextAlignedTick(clock: Clock, everyMs: number, signal?: AbortSignal): Promise<void> {
-  return sleep(clock, untilNextTickMs(clock, everyMs), signal);
+export function nextAlignedTick(clock: Clock, intervalMs: number, signal?: AbortSignal): Promise<void> {
+  return sleep(clock, untilNextTickMs(clock, intervalMs), signal);
 }
 
 /** Returns a signal that is aborted after `delayMs` milliseconds, unless the timer is cancelled first. */

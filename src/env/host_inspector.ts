@@ -7,7 +7,7 @@ export interface HostInspector {
     readonly dockerHost: string;
   }): Promise<HostDiagnostics>;
   /** Runs a shell command with this process's standard streams, and resolves to its exit code. */
-  run(line: string): Promise<number>;
+  run(commandLine: string): Promise<number>;
 }
 
 /** A field is undefined if it cannot be determined on this host or with this user's permissions. */

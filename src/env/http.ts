@@ -139,7 +139,7 @@ export interface ListenOptions {
 export interface Listening {
   readonly port: number;
   /** Replaces the certificate for new connections. Existing connections stay open. */
-  renew(tls: { readonly certificatePem: string; readonly privateKeyPem: string }): void;
+  replaceCertificate(tls: { readonly certificatePem: string; readonly privateKeyPem: string }): void;
   /** Stops accepting connections, waits up to `graceMs` for requests in flight, then closes all connections. */
   close(graceMs: number): Promise<void>;
 }

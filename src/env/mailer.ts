@@ -6,13 +6,13 @@ export interface Mail {
   readonly subject: string;
   readonly text: string;
   /** Fail instead of sending without TLS. */
-  readonly mustEncrypt: boolean;
+  readonly requireTls: boolean;
   readonly user?: string;
   readonly password?: string;
   /** The CA that signed the server's certificate. Defaults to the system's CAs. */
   readonly caPem?: string;
   /** The timeout for the whole delivery. */
-  readonly limitMs: number;
+  readonly timeoutMs: number;
 }
 
 export interface Mailer {

@@ -83,9 +83,9 @@ export interface Pki {
   /** Parses a certificate signing request. Throws if it cannot be parsed or its signature is invalid. */
   readRequest(requestPem: string): Promise<RequestedNames>;
   /** Issues a PEM certificate with the subject, names and key of a request that `readRequest` has verified. */
-  certify(ca: KeyPair, requestPem: string, options: SigningOptions): Promise<string>;
+  signRequest(ca: KeyPair, requestPem: string, options: SigningOptions): Promise<string>;
   /** Whether the CA signed the certificate. False if either cannot be parsed. */
   isIssuedBy(certificatePem: string, caPem: string): Promise<boolean>;
   /** Whether the private key belongs to the certificate. False if either cannot be parsed. */
-  matches(pair: KeyPair): Promise<boolean>;
+  keyMatchesCertificate(pair: KeyPair): Promise<boolean>;
 }

@@ -24,13 +24,13 @@ function durationText(ms: number): string {
 }
 
 /** Builds an object from the entries that have a value. Returns undefined if there are none. */
-function mapOf(entries: readonly (readonly [string, string | false | undefined])[]) {
+function recordOfPresentValues(entries: readonly (readonly [string, string | false | undefined])[]) {
   const present = entries.filter(([, value]) => value);
   return present.length === 0 ? undefined : Object.fromEntries(present);
 }
 
 function reservedResources({ cpuMillis, memoryBytes, storageBytes }: Reserved) {
-  return mapOf([
+  return recordOfPresentValues([
     ["cpu", cpuMillis > 0 && `${cpuMillis}m`],
     ["memory", memoryBytes > 0 && bytesText(memoryBytes)],
     ["ephemeral-storage", storageBytes > 0 && bytesText(storageBytes)],
@@ -42,7 +42,7 @@ export function configz(sources: ConfigzSources, runtime: RuntimeVersion | undef
   const { settings, clusterDns } = sources;
   const { thresholds, images, transitionMs, maxGraceSeconds } = settings.eviction;
   const bySignal = (textOf: (threshold: Threshold) => string | false | undefined) =>
-    mapOf(thresholds.map((threshold) => [threshold.signal, textOf(threshold)]));
+    recordOfPresentValues(thresholds.map((threshold) => [threshold.signal, textOf(threshold)]));
   const kubeletconfig = {
     enableServer: true,
     port: sources.kubeletPort,

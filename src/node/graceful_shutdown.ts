@@ -21,15 +21,15 @@ export interface ShutdownSettings {
 }
 
 export interface ShutdownOptions {
-  readonly power: ShutdownInhibitor;
+  readonly shutdownInhibitor: ShutdownInhibitor;
   readonly settings: ShutdownSettings;
   readonly clock: Clock;
   readonly log: Log;
   pods(): readonly Observed<Pod>[];
   /** Terminates the pod, and marks it as failed. */
-  finish(uid: string, failure: PodFailure): void;
+  failPod(uid: string, failure: PodFailure): void;
   /** Called when `problem` has changed, which affects the node's readiness. */
-  changed(): void;
+  onProblemChanged(): void;
 }
 
 /** The minimum priority of a critical pod (system-cluster-critical and system-node-critical). */
@@ -56,17 +56,17 @@ export class GracefulShutdown {
 
   /** Runs until `signal` is aborted. Never throws. */
   async run(signal: AbortSignal): Promise<void> {
-    const { power, settings, clock, log } = this.#options;
+    const { shutdownInhibitor, settings, clock, log } = this.#options;
     if (settings.graceSeconds === 0) return;
     while (!signal.aborted) {
-      const inhibitor = await power.shutdown(settings.graceSeconds, signal);
-      if (inhibitor === undefined) return;
-      log.info("the host is shutting down; terminating its pods first", { seconds: inhibitor.seconds });
+      const inhibitorLock = await shutdownInhibitor.waitForShutdown(settings.graceSeconds, signal);
+      if (inhibitorLock === undefined) return;
+      log.info("the host is shutting down; terminating its pods first", { seconds: inhibitorLock.seconds });
       this.#setShuttingDown(true);
       try {
-        await this.#terminatePods(inhibitor.seconds, signal);
+        await this.#terminatePods(inhibitorLock.seconds, signal);
       } finally {
-        inhibitor.release();
+        inhibitorLock.release();
       }
       await sleep(clock, powerOffTimeoutMs, signal);
       if (signal.aborted) return;
@@ -77,7 +77,7 @@ export class GracefulShutdown {
 
   #setShuttingDown(isShuttingDown: boolean): void {
     this.#isShuttingDown = isShuttingDown;
-    this.#options.changed();
+    this.#options.onProblemChanged();
   }
 
   /**
@@ -90,28 +90,32 @@ export class GracefulShutdown {
     const startMs = clock.monotonicMs();
     const isCritical = ({ spec }: Observed<Pod>) => (spec.priority ?? 0) >= criticalPriority;
     const groups = [
-      { seconds: graceSeconds - criticalSeconds, has: (pod: Observed<Pod>) => !isCritical(pod) },
-      { seconds: criticalSeconds, has: isCritical },
+      { seconds: graceSeconds - criticalSeconds, includesPod: (pod: Observed<Pod>) => !isCritical(pod) },
+      { seconds: criticalSeconds, includesPod: isCritical },
     ];
-    for (const { seconds, has } of groups) {
-      const remaining = () => this.#options.pods().filter((pod) => has(pod) && !isTerminated(pod));
-      for (const { metadata, spec } of remaining())
-        this.#options.finish(metadata.uid, {
+    for (const { seconds, includesPod } of groups) {
+      const remainingPods = () => this.#options.pods().filter((pod) => includesPod(pod) && !isTerminated(pod));
+      for (const { metadata, spec } of remainingPods())
+        this.#options.failPod(metadata.uid, {
           reason: "Terminated",
           message: shutdownMessage,
           isDisruption: true,
           graceSeconds: Math.min(Number(spec.terminationGracePeriodSeconds ?? 30), seconds),
         });
-      await this.#waitForTermination(remaining, clock.monotonicMs() + seconds * 1000, signal);
+      await this.#waitForTermination(remainingPods, clock.monotonicMs() + seconds * 1000, signal);
     }
     // Pods that used their entire grace period may still need time to report their status.
     const unterminatedPods = () => this.#options.pods().filter((pod) => !isTerminated(pod));
     await this.#waitForTermination(unterminatedPods, startMs + graceSeconds * 1000, signal);
   }
 
-  async #waitForTermination(remaining: () => readonly unknown[], untilMs: number, signal: AbortSignal): Promise<void> {
+  async #waitForTermination(
+    remainingPods: () => readonly unknown[],
+    untilMs: number,
+    signal: AbortSignal,
+  ): Promise<void> {
     const { clock } = this.#options;
-    while (remaining().length > 0 && clock.monotonicMs() < untilMs && !signal.aborted)
+    while (remainingPods().length > 0 && clock.monotonicMs() < untilMs && !signal.aborted)
       await sleep(clock, pollMs, signal);
   }
 }

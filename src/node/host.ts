@@ -44,8 +44,8 @@ export interface PodFiles {
    * Mounts a tmpfs of at most `sizeBytes` on the directory, preserving its mode and group. Does nothing if it is
    * already mounted.
    */
-  mountMemory(path: string, sizeBytes: number | undefined): Promise<void>;
-  /** Like `mountMemory`, but mounts a hugetlbfs. */
+  mountTmpfs(path: string, sizeBytes: number | undefined): Promise<void>;
+  /** Like `mountTmpfs`, but mounts a hugetlbfs. */
   mountHugePages(path: string, pageBytes: number, sizeBytes: number): Promise<void>;
   /**
    * Creates `target` and mounts a network file system on it. Does nothing if something is already mounted there. Throws
@@ -78,7 +78,7 @@ export interface PodFiles {
    */
   shareMounts(path: string): Promise<void>;
   /** Whether later mounts below the path can propagate into a container that mounts it. */
-  canFollowMounts(path: string): Promise<boolean>;
+  receivesMountPropagation(path: string): Promise<boolean>;
   /** Moves a directory together with the mounts below it. A missing directory is not an error. */
   moveDirectory(from: string, to: string): Promise<void>;
   /**
@@ -122,7 +122,10 @@ export interface ShutdownInhibitor {
    * result's `seconds` is the granted delay, which can be shorter. Resolves to undefined if the host does not announce
    * shutdowns, or if `signal` is aborted.
    */
-  shutdown(seconds: number, signal: AbortSignal): Promise<{ readonly seconds: number; release(): void } | undefined>;
+  waitForShutdown(
+    seconds: number,
+    signal: AbortSignal,
+  ): Promise<{ readonly seconds: number; release(): void } | undefined>;
 }
 
 /** Host information, read once at startup. Only `resolvConf` is also read again later. */

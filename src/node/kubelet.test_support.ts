@@ -48,7 +48,7 @@ export class NodeInTest {
   readonly http = new Map<string, number>();
   readonly power = new SimPower();
   settings: NodeSettings = defaultNodeSettings;
-  gate: EndpointGate = { withdrawn: () => Promise.resolve() };
+  endpointGate: EndpointGate = { waitUntilDrained: () => Promise.resolve() };
   kubelet: Kubelet | undefined;
   #stop = new AbortController();
   #running: Promise<void> = Promise.resolve();
@@ -103,9 +103,9 @@ export class NodeInTest {
       resolvConf: async () => this.resolvConf,
       kernelFiles: this.kernelFiles,
       disks: this.diskStats,
-      gate: {
-        withdrawn: (address, signal, uid) => this.gate.withdrawn(address, signal, uid),
-        problem: () => this.gate.problem?.(),
+      endpointGate: {
+        waitUntilDrained: (address, signal, uid) => this.endpointGate.waitUntilDrained(address, signal, uid),
+        problem: () => this.endpointGate.problem?.(),
       },
       nodeName: "boat",
       nodeIp: "192.0.2.7",
@@ -116,7 +116,7 @@ export class NodeInTest {
       serviceCidr: "10.43.0.0/16",
       clusterDomain: "cluster.local",
       settings: this.settings,
-      power: this.power,
+      shutdownInhibitor: this.power,
       requestMetrics: () => [],
       kubeletPort: 10250,
       kubeletVersion: "v1.35.0+wherry.0.1.0",
@@ -149,7 +149,7 @@ export class NodeInTest {
   }
 
   /** Adds an ephemeral container. */
-  debug(name: string, container: EphemeralContainer): Promise<void> {
+  addEphemeralContainer(name: string, container: EphemeralContainer): Promise<void> {
     return this.#change(name, ({ ephemeralContainers = [] }) => ({
       ephemeralContainers: [...ephemeralContainers, container],
     }));

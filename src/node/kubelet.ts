@@ -60,7 +60,7 @@ export function createKubelet(options: KubeletOptions): Kubelet {
   const { client, clock, files, hostInfo, settings, nodeName, policies = noPolicyGate } = options;
   const log = options.log.with({ area: "kubelet" });
   const events = new EventRecorder({ client, clock, log, component: "kubelet", host: nodeName });
-  const directory = new KubeletRoot(options.dataDir);
+  const kubeletRoot = new KubeletRoot(options.dataDir);
   const meters = new KubeletMeters(clock);
   const runtime = meteredRuntime(options.runtime, clock, meters.runtime);
   const ready = Promise.withResolvers<void>();
@@ -71,18 +71,18 @@ export function createKubelet(options: KubeletOptions): Kubelet {
   const pressures = (): readonly PressureCondition[] => eviction.conditions;
   const pods = (): Observed<Pod>[] => workers.pods();
   const assignedPods = (): Observed<Pod>[] => workers.assignedPods();
-  const finishPod = (uid: string, failure: PodFailure): void => workers.finish(uid, failure);
+  const failPod = (uid: string, failure: PodFailure): void => workers.failPod(uid, failure);
 
   // Containers and images
   const runtimeCache: RuntimeCache = new RuntimeCache({
     runtime,
     clock,
     log,
-    changed: (uid) => {
-      logLinks.update(uid, runtimeCache.of(uid).containers);
+    onPodChanged: (uid) => {
+      logLinks.update(uid, runtimeCache.forPod(uid).containers);
       workers.runtimeChanged(uid);
     },
-    availability: setRuntimeAvailability,
+    onReachabilityChanged: setRuntimeAvailability,
   });
   const logLinks = new LogLinks(files, () => stats.dockerRootDir(), log);
   const origins = options.imageOrigins ?? new ImageOrigins(files, options.dataDir, runtime);
@@ -94,20 +94,20 @@ export function createKubelet(options: KubeletOptions): Kubelet {
   const devices = new NodeDevices({
     ...options,
     events,
-    directory,
+    kubeletRoot,
     pods: assignedPods,
-    changed: triggerNodeStatusUpdate,
+    onCapacityChanged: triggerNodeStatusUpdate,
   });
-  const csi = createCsi({ ...options, events, devices, directory });
+  const csi = createCsi({ ...options, events, devices, kubeletRoot });
   const storage = new MeteredStorage(clock, client, nodeName, [
     localStorage(files),
-    hostPathStorage({ files, directory }),
+    hostPathStorage({ files, kubeletRoot }),
     nfsStorage(files),
     ...(options.storagePlugins ?? []),
     csi.storage,
   ]);
-  const network = new NetworkSetup({ ...options, log, changed: triggerNodeStatusUpdate });
-  const networkRepair = new NetworkRepair({ ...options, policies, log, changed: triggerNodeStatusUpdate });
+  const network = new NetworkSetup({ ...options, log, onProblemChanged: triggerNodeStatusUpdate });
+  const networkRepair = new NetworkRepair({ ...options, policies, log, onProblemsChanged: triggerNodeStatusUpdate });
 
   // Pods
   const shutdown = new GracefulShutdown({
@@ -115,12 +115,12 @@ export function createKubelet(options: KubeletOptions): Kubelet {
     settings: settings.shutdown,
     log,
     pods,
-    finish: finishPod,
-    changed: triggerNodeStatusUpdate,
+    failPod,
+    onProblemChanged: triggerNodeStatusUpdate,
   });
   const context = createWorkerContext(options, {
-    ...{ runtime, observed: runtimeCache, images, origins, storage, devices, policies },
-    ...{ meters, events, log, directory, pressures, assignedPods },
+    ...{ runtime, runtimeCache, images, origins, storage, devices, policies },
+    ...{ meters, events, log, kubeletRoot, pressures, assignedPods },
     isShuttingDown: () => shutdown.problem !== undefined,
     networkReady: () => network.ready,
     terminatingPods: () => workers.terminatingPods(),
@@ -131,10 +131,10 @@ export function createKubelet(options: KubeletOptions): Kubelet {
   const stats: KubeletStats = new KubeletStats({
     ...options,
     runtime,
-    observed: runtimeCache,
+    runtimeCache,
     storage,
     meters,
-    podsDir: directory.pods,
+    podsDir: kubeletRoot.podsDir,
     pods,
   });
   const eviction = new Eviction({
@@ -142,19 +142,19 @@ export function createKubelet(options: KubeletOptions): Kubelet {
     ...{
       log,
       events,
-      observed: runtimeCache,
+      runtimeCache,
       runtime,
       meters,
       pods,
-      finish: finishPod,
-      changed: triggerNodeStatusUpdate,
+      failPod,
+      onConditionsChanged: triggerNodeStatusUpdate,
     },
     settings: settings.eviction,
     reservedBytes: settings.reserved.memoryBytes,
     files: options.kernelFiles,
     cgroups: stats.usage.cgroups,
     podDisks: stats.podDisks,
-    images: new ImageGc({ runtime, origins, settings: settings.eviction.images, keptImages, clock, log }),
+    imageGc: new ImageGc({ runtime, origins, settings: settings.eviction.images, keptImages, clock, log }),
   });
   const registration = new NodeRegistration({
     ...options,
@@ -163,10 +163,10 @@ export function createKubelet(options: KubeletOptions): Kubelet {
     problems: () => [runtimeProblem, network.problem, shutdown.problem].filter((problem) => problem !== undefined),
     networkProblems: () => networkRepair.problems,
     devices: (capacity) => devices.counts(capacity),
-    ready: () => ready.resolve(),
+    onReady: () => ready.resolve(),
   });
   const link = new PodLink({
-    ...{ stats, runtime, origins, observed: runtimeCache, clock, pods },
+    ...{ stats, runtime, origins, runtimeCache, clock, pods },
     config: options,
     dialer: options.dialer,
     attachGate: context.attachGate,
@@ -189,7 +189,7 @@ export function createKubelet(options: KubeletOptions): Kubelet {
   /** Creates the kubelet root directory. Logs a failure instead of throwing. */
   async function createRootDirectory(): Promise<void> {
     try {
-      await directory.create(files);
+      await kubeletRoot.create(files);
     } catch (error) {
       log.warn("cannot set up the kubelet root directory; CSI drivers may not work", { error: describeError(error) });
     }
@@ -204,7 +204,7 @@ export function createKubelet(options: KubeletOptions): Kubelet {
       log.warn("cannot remove broken log symlinks", { error: describeError(error) });
     });
     const { nodeIp, podCidr, podNetworkMode: mode, mayRoam } = options;
-    const ownNode = { nodeIp, podCidr, ...(mayRoam ? { mayRoam } : {}) };
+    const localEndpoint = { nodeIp, podCidr, ...(mayRoam ? { mayRoam } : {}) };
     await Promise.all([
       runtimeCache.run(signal),
       directoryCreated.then(() => csi.run(signal)),
@@ -215,7 +215,7 @@ export function createKubelet(options: KubeletOptions): Kubelet {
       networkRepair.run(signal),
       registration.run(signal),
       workers.start(directoryCreated),
-      runNodeRoutes({ ...options, log, own: ownNode, mode, prepared: () => network.ready }, signal),
+      runNodeRoutes({ ...options, log, localEndpoint, mode, networkReady: () => network.ready }, signal),
     ]);
     await workers.stopped();
   }

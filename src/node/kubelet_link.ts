@@ -25,7 +25,7 @@ import { containerSpec } from "./pod/worker_context.ts";
 
 export interface LinkOptions extends KubeletApiSources {
   readonly runtime: ContainerRuntime;
-  readonly observed: RuntimeCache;
+  readonly runtimeCache: RuntimeCache;
   readonly dialer: Dialer;
   readonly attachGate: AttachGate;
   readonly clock: Clock;
@@ -60,7 +60,7 @@ export class PodLink {
   /** The container's instances, newest first. Throws StatusError if this node has no such pod or container. */
   #instances(pod: PodIdentity, container: string): ObservedContainer[] {
     const podObject = this.#options.pod(pod.uid);
-    const instances = instancesOf(this.#options.observed.of(pod.uid), container);
+    const instances = instancesOf(this.#options.runtimeCache.forPod(pod.uid), container);
     if (podObject === undefined && instances.length === 0) throw notFound({ group: "", plural: "pods" }, pod.name);
     if (podObject && containerSpec(podObject, container) === undefined)
       throw badRequest(`container ${container} is not valid for pod ${pod.name}`);
@@ -171,12 +171,12 @@ export class PodLink {
     if (podObject === undefined) throw notFound({ group: "", plural: "pods" }, pod.name);
     const { podIP } = podObject.status;
     if (!podIP) throw badRequest(`pod "${pod.name}" has no IP address yet: its phase is ${podObject.status.phase}`);
-    const { clock, dialer, observed } = this.#options;
+    const { clock, dialer, runtimeCache } = this.#options;
     const timeout = abortAfter(clock, dialTimeoutMs);
     try {
       return await dialer.connect(podIP, port, timeout.signal).catch((error: unknown) => {
         // Try the pod's loopback address next, because databases and admin pages often listen only there.
-        const sandbox = runningSandbox(observed.of(pod.uid));
+        const sandbox = runningSandbox(runtimeCache.forPod(pod.uid));
         if (!sandbox?.pid || timeout.signal.aborted) throw error;
         return dialer.connectInside(sandbox.pid, port, timeout.signal);
       });

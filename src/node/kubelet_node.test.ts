@@ -101,7 +101,7 @@ describe("the node", () => {
     await node.until(() => node.isReady("web"), "a ready pod");
     const state = () => node.pod("web")?.status.ephemeralContainerStatuses?.[0]?.state;
     const debug = { ...scripted("sleep", "5000", "exit", "3"), name: "debug" };
-    await node.debug("web", { ...debug, targetContainerName: "web" });
+    await node.addEphemeralContainer("web", { ...debug, targetContainerName: "web" });
     await node.until(() => state()?.running !== undefined, "the ephemeral container");
     expect(node.docker.containers.get(node.containerOf("debug"))?.config.pidNamespaceOf).toBe(node.containerOf("web"));
     const debugId = node.containerOf("debug");
@@ -114,7 +114,7 @@ describe("the node", () => {
     expect(node.containers()).toEqual(["web/0 running"]);
     expect(state()?.terminated?.exitCode).toBe(3);
     expect([node.pod("web")?.metadata.uid, node.isReady("web")]).toEqual([uid, true]);
-    await node.debug("web", { ...debug, name: "lost", targetContainerName: "nobody" });
+    await node.addEphemeralContainer("web", { ...debug, name: "lost", targetContainerName: "nobody" });
     const waiting = () => node.pod("web")?.status.ephemeralContainerStatuses?.[1]?.state?.waiting;
     await node.until(() => waiting()?.reason === "CreateContainerConfigError", "the reason");
     expect(waiting()?.message).toBe("unable to find target container nobody");

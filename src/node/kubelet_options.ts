@@ -60,7 +60,7 @@ export interface KubeletOptions {
   readonly resolvConf: () => Promise<string>;
   readonly kernelFiles: KernelFiles;
   readonly disks: DiskStats;
-  readonly gate: EndpointGate;
+  readonly endpointGate: EndpointGate;
   /** Absent if NetworkPolicies are not enforced. */
   readonly policies?: PolicyGate;
   /** Absent if there are no other nodes to fetch images from. */
@@ -88,7 +88,7 @@ export interface KubeletOptions {
   readonly clusterDns?: string;
   readonly clusterDomain: string;
   readonly settings: NodeSettings;
-  readonly power: ShutdownInhibitor;
+  readonly shutdownInhibitor: ShutdownInhibitor;
   /** Metrics about the API requests of the kubelet's clients. */
   readonly requestMetrics: () => readonly Family[] | Promise<readonly Family[]>;
   /** Statistics of the connections between this node's pods. Absent if they are not collected. */

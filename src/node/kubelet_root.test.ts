@@ -18,10 +18,10 @@ test("the pod directories of an earlier version are migrated", async () => {
   await files.writeFile("/data/kubelet/pods/1/etc-hosts", new Uint8Array([1]), 0o644);
   const directory = new KubeletRoot("/data");
   await directory.create(files);
-  expect(await files.list(directory.pods)).toEqual(["1"]);
-  expect(files.directories.get(directory.pods)).toBe(0o700);
+  expect(await files.list(directory.podsDir)).toEqual(["1"]);
+  expect(files.directories.get(directory.podsDir)).toBe(0o700);
   await directory.create(files);
-  expect(await files.list(directory.pods)).toEqual(["1"]);
+  expect(await files.list(directory.podsDir)).toEqual(["1"]);
 });
 
 test("the tmpfs for Secrets is mounted even if the root cannot become a shared mount", async () => {

@@ -10,29 +10,29 @@ const standardPath = "/var/lib/kubelet";
 export class KubeletRoot {
   /** The root directory's path on this host. */
   readonly path: string;
-  readonly pods: string;
+  readonly podsDir: string;
   /** Holds the CSI drivers' sockets and the staged volumes. */
-  readonly plugins: string;
+  readonly pluginsDir: string;
   /** Holds the plugins' registration sockets. */
-  readonly registry: string;
-  readonly devicePlugins: string;
-  readonly podResources: string;
+  readonly pluginRegistryDir: string;
+  readonly devicePluginsDir: string;
+  readonly podResourcesDir: string;
   /** The contents of image volumes. */
-  readonly images: string;
+  readonly imageVolumesDir: string;
   /** A shared tmpfs for all volumes whose content comes from the API, such as Secrets and ConfigMaps. */
-  readonly #tmpfs: string;
+  readonly #tmpfsDir: string;
   readonly #dataDir: string;
 
   constructor(dataDir: string) {
     this.#dataDir = dataDir;
     this.path = `${dataDir}/kubelet`;
-    this.pods = `${this.path}/pods`;
-    this.plugins = `${this.path}/plugins`;
-    this.registry = `${this.path}/plugins_registry`;
-    this.devicePlugins = `${this.path}/device-plugins`;
-    this.podResources = `${this.path}/pod-resources`;
-    this.images = `${this.path}/images`;
-    this.#tmpfs = `${this.path}/memory`;
+    this.podsDir = `${this.path}/pods`;
+    this.pluginsDir = `${this.path}/plugins`;
+    this.pluginRegistryDir = `${this.path}/plugins_registry`;
+    this.devicePluginsDir = `${this.path}/device-plugins`;
+    this.podResourcesDir = `${this.path}/pod-resources`;
+    this.imageVolumesDir = `${this.path}/images`;
+    this.#tmpfsDir = `${this.path}/memory`;
   }
 
   /**
@@ -42,32 +42,32 @@ export class KubeletRoot {
   async create(files: PodFiles): Promise<void> {
     await files.makeDirectory(this.path, 0o755);
     // Migrate the pod directories from their location in earlier versions.
-    await files.moveDirectory(`${this.#dataDir}/pods`, this.pods);
+    await files.moveDirectory(`${this.#dataDir}/pods`, this.podsDir);
     // Restrict the directory to root, because the Secret files inside may be world-readable if a pod requests that.
-    await files.makeDirectory(this.pods, 0o700);
-    for (const directory of [this.plugins, this.registry, this.devicePlugins, this.podResources])
+    await files.makeDirectory(this.podsDir, 0o700);
+    for (const directory of [this.pluginsDir, this.pluginRegistryDir, this.devicePluginsDir, this.podResourcesDir])
       await files.makeDirectory(directory, 0o750);
     const sharingMounts = files.shareMounts(this.path);
     // If sharing fails, drivers cannot mount volumes. Still mount the tmpfs, so that Secrets are not written to disk.
     await sharingMounts.catch(() => undefined);
-    await files.makeDirectory(this.#tmpfs, 0o700);
-    await files.mountMemory(this.#tmpfs, undefined);
+    await files.makeDirectory(this.#tmpfsDir, 0o700);
+    await files.mountTmpfs(this.#tmpfsDir, undefined);
     await sharingMounts;
   }
 
   tmpfsDirectoryOf(podUid: string): string {
-    return `${this.#tmpfs}/${podUid}`;
+    return `${this.#tmpfsDir}/${podUid}`;
   }
 
   /** The UIDs of the pods that have a directory. */
   async podsWithFiles(files: PodFiles): Promise<Set<string>> {
-    return new Set([...(await files.list(this.pods)), ...(await files.list(this.#tmpfs))]);
+    return new Set([...(await files.list(this.podsDir)), ...(await files.list(this.#tmpfsDir))]);
   }
 
   /** Removes a pod's directories. Its containers must have stopped, and its volumes must be released. */
   async removePod(files: PodFiles, podUid: string): Promise<void> {
     await files.removeTree(this.tmpfsDirectoryOf(podUid));
-    await files.removeTree(`${this.pods}/${podUid}`);
+    await files.removeTree(`${this.podsDir}/${podUid}`);
   }
 
   /** Translates a path below /var/lib/kubelet to its location on this host. Other paths are returned unchanged. */

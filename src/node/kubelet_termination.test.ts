@@ -20,8 +20,8 @@ describe("pod termination", () => {
     await startNode();
     const withdrawn = Promise.withResolvers<void>();
     const addresses: string[] = [];
-    node.gate = {
-      withdrawn: (address) => {
+    node.endpointGate = {
+      waitUntilDrained: (address) => {
         addresses.push(address);
         return withdrawn.promise;
       },
@@ -44,8 +44,8 @@ describe("pod termination", () => {
 
   test("proceeds even if the proxy never responds", async () => {
     await startNode();
-    node.gate = {
-      withdrawn: (_, signal) =>
+    node.endpointGate = {
+      waitUntilDrained: (_, signal) =>
         new Promise((resolve) => signal.addEventListener("abort", () => resolve(), { once: true })),
     };
     await node.createPod("web", { containers: [web], terminationGracePeriodSeconds: 60 });

@@ -154,7 +154,7 @@ describe("the back-off", () => {
     let nowMs = 0;
     const delays: number[] = [];
     for (let n = 0; n < 8; n++) {
-      const waitMs = backOff.waitMs("a", nowMs, nowMs);
+      const waitMs = backOff.remainingDelayMs("a", nowMs, nowMs);
       delays.push(waitMs / 1000);
       const failedMs = nowMs;
       nowMs += waitMs;
@@ -162,8 +162,8 @@ describe("the back-off", () => {
       nowMs += 1000;
     }
     expect(delays).toEqual([0, 10, 20, 40, 80, 160, 300, 300]);
-    expect(backOff.waitMs("a", nowMs + 601_000, nowMs + 601_000)).toBe(0);
-    expect(backOff.waitMs("b", 0, 0)).toBe(0);
+    expect(backOff.remainingDelayMs("a", nowMs + 601_000, nowMs + 601_000)).toBe(0);
+    expect(backOff.remainingDelayMs("b", 0, 0)).toBe(0);
   });
 });
 

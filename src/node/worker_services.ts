@@ -21,14 +21,14 @@ export interface KubeletComponents
   extends Pick<
     WorkerContext,
     | "runtime"
-    | "observed"
+    | "runtimeCache"
     | "storage"
     | "devices"
     | "meters"
     | "policies"
     | "events"
     | "log"
-    | "directory"
+    | "kubeletRoot"
     | "networkReady"
     | "terminatingPods"
   > {
@@ -42,7 +42,7 @@ export interface KubeletComponents
 export function createWorkerContext(options: KubeletOptions, components: KubeletComponents): WorkerContext {
   const { client, clock, files, hostInfo, settings, nodeName } = options;
   const { images, origins, pressures, isShuttingDown, assignedPods, ...shared } = components;
-  const { runtime, observed, devices, directory } = shared;
+  const { runtime, runtimeCache, devices, kubeletRoot } = shared;
   const allocations = new ResourceAllocations();
   return {
     ...shared,
@@ -64,20 +64,20 @@ export function createWorkerContext(options: KubeletOptions, components: Kubelet
       pods: assignedPods,
     }),
     podNetwork: options.podNetwork,
-    addresses: new IpAllocator(options.podCidr, () => observed.addresses()),
+    ipAllocator: new IpAllocator(options.podCidr, () => runtimeCache.addresses()),
     puller: new ImagePuller(runtime, clock, images, origins),
     pki: options.pki,
-    unpackedImages: new UnpackedImages(files, runtime, directory.images),
+    unpackedImages: new UnpackedImages(files, runtime, kubeletRoot.imageVolumesDir),
     probeEffects: { runtime, http: options.http, dialer: options.dialer, clock, paused: options.paused },
     lastFrozenMs: options.lastFrozenMs,
-    gate: options.gate,
-    recent: new ObjectCache(client, clock),
+    endpointGate: options.endpointGate,
+    objectCache: new ObjectCache(client, clock),
     startQueue: new StartQueue(clock, concurrentStarts(hostInfo.cpus)),
     attachGate: new AttachGate(clock),
     nodeIp: options.nodeIp,
     allocatable: allocatableOf(hostInfo, settings),
     dns: { clusterDns: options.clusterDns, clusterDomain: options.clusterDomain },
     nodeResolvConf: options.resolvConf,
-    profileRoot: `${options.dataDir}/seccomp`,
+    seccompProfileRoot: `${options.dataDir}/seccomp`,
   };
 }

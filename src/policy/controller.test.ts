@@ -101,7 +101,7 @@ describe("NetworkPolicies on a node", () => {
     await guarded;
     expect(fixture.restrictedPodIps).toEqual(["10.42.0.2"]);
     expect((await fixture.policies.restore(false)).problems).toEqual([]);
-    fixture.policies.released(pod.metadata.uid);
+    fixture.policies.releasePod(pod.metadata.uid);
     await fixture.clock.advance(1000);
     expect(fixture.restrictedPodIps).toEqual([]);
   });

@@ -134,7 +134,7 @@ export class PolicyController {
   }
 
   /** Forgets a local pod that no longer has its address. */
-  released(podUid: string): void {
+  releasePod(podUid: string): void {
     if (this.#localPods.delete(podUid) && this.#referencedObjects !== undefined) this.#markChanged();
   }
 

@@ -108,13 +108,13 @@ class TestCluster {
   }
 
   /**
-   * Calls the proxy controller's `withdrawn`, which resolves once the address gets no new connections. The returned
+   * Calls the proxy controller's `waitUntilDrained`, which resolves once the address gets no new connections. The returned
    * `done` flag becomes true at that point.
    */
   watch(address: string, podUid?: string): { done: boolean; abort(): void } {
     const abort = new AbortController();
     const state = { done: false, abort: () => abort.abort() };
-    this.proxy?.withdrawn(address, abort.signal, podUid).then(() => {
+    this.proxy?.waitUntilDrained(address, abort.signal, podUid).then(() => {
       state.done = true;
     });
     return state;
@@ -199,7 +199,7 @@ describe("the proxy controller", () => {
     cluster.stop();
   });
 
-  test("`withdrawn` waits until the EndpointSlice is updated and the proxy acknowledges it", async () => {
+  test("`waitUntilDrained` waits until the EndpointSlice is updated and the proxy acknowledges it", async () => {
     const cluster = await startedCluster([ready("10.42.0.5"), ready("10.42.0.6")]);
     cluster.link.mode = "hold";
     const withdrawal = cluster.watch("10.42.0.5");
@@ -215,7 +215,7 @@ describe("the proxy controller", () => {
     cluster.stop();
   });
 
-  test("`withdrawn` resolves immediately for an address that was never an endpoint", async () => {
+  test("`waitUntilDrained` resolves immediately for an address that was never an endpoint", async () => {
     const cluster = await startedCluster([ready("10.42.0.5")]);
     cluster.link.mode = "hold";
     await cluster.replaceEndpoints("web", [ready("10.42.0.6")]);
@@ -227,7 +227,7 @@ describe("the proxy controller", () => {
     cluster.stop();
   });
 
-  test("`withdrawn` waits if an unacknowledged state contains the address", async () => {
+  test("`waitUntilDrained` waits if an unacknowledged state contains the address", async () => {
     const cluster = await startedCluster([ready("10.42.0.5")]);
     cluster.link.mode = "hold";
     await cluster.replaceEndpoints("web", [ready("10.42.0.5"), ready("10.42.0.6")]);
@@ -256,7 +256,7 @@ describe("the proxy controller", () => {
     cluster.stop();
   });
 
-  test("`withdrawn` stops waiting after five seconds or when aborted", async () => {
+  test("`waitUntilDrained` stops waiting after five seconds or when aborted", async () => {
     const cluster = await startedCluster([ready("10.42.0.5")]);
     const [waiting, aborted] = [cluster.watch("10.42.0.5"), cluster.watch("10.42.0.5")];
     await cluster.clock.advance(4900);
@@ -269,7 +269,7 @@ describe("the proxy controller", () => {
     cluster.stop();
   });
 
-  test("`withdrawn` distinguishes host-network pods by UID", async () => {
+  test("`waitUntilDrained` distinguishes host-network pods by UID", async () => {
     const withPodUid = (uid: string, endpoint: Endpoint) => ({ ...endpoint, targetRef: { kind: "Pod", uid } });
     const cluster = await startedCluster([withPodUid("a", ready("192.0.2.7")), withPodUid("b", ready("192.0.2.7"))]);
     const withdrawal = cluster.watch("192.0.2.7", "a");

@@ -55,7 +55,7 @@ export interface ProxyControllerOptions extends RuleOptions {
   readonly nodePortRange: { readonly from: number; readonly to: number };
   /** Changes within this interval are sent as one state. */
   readonly coalesceMs?: number;
-  /** The timeout of `ProxyController.withdrawn`. */
+  /** The timeout of `ProxyController.waitUntilDrained`. */
   readonly withdrawTimeoutMs?: number;
 }
 
@@ -71,7 +71,7 @@ export interface ProxyController {
    * that an unreachable proxy cannot block a deletion. Never throws. `podUid` distinguishes host-network pods, which
    * share an address. The last endpoint of a Service may still receive connections while it terminates (KEP-1669).
    */
-  withdrawn(address: string, signal: AbortSignal, podUid?: string): Promise<void>;
+  waitUntilDrained(address: string, signal: AbortSignal, podUid?: string): Promise<void>;
   /**
    * Sets the IPs of all pods whose ingress is restricted by NetworkPolicies, and the clients that those policies allow.
    */
@@ -105,7 +105,7 @@ const persistentFailureCount = 6;
 /** How often to check whether a host process has started listening on a port that a pod uses as a host port. */
 const listeningPortsPollMs = 30_000;
 
-/** A pending call of `withdrawn`. */
+/** A pending call of `waitUntilDrained`. */
 interface Waiter {
   readonly address: string;
   readonly podUid: string | undefined;
@@ -272,7 +272,7 @@ class Controller implements ProxyController {
     return `Service routing and DNS are out of date on this node: ${this.#failures.cause.split("\n")[0]}`;
   }
 
-  async withdrawn(address: string, signal: AbortSignal, podUid?: string): Promise<void> {
+  async waitUntilDrained(address: string, signal: AbortSignal, podUid?: string): Promise<void> {
     const { clock, log, withdrawTimeoutMs = 5000 } = this.#options;
     if (this.#signal.aborted || signal.aborted) return;
     await new Promise<void>((resolve) => {

@@ -151,7 +151,7 @@ export function startControlLoops(
   const { clock, random, log, pki } = env;
   const certificateAuthority: CertificateAuthority = {
     readRequest: (pem) => pki.readRequest(pem),
-    certify: (pem, certification) => pki.certify(api.ca, pem, certification),
+    certify: (pem, certification) => pki.signRequest(api.ca, pem, certification),
   };
   const { caFile, ...acme } = config.acme;
   const certificates: CertificateOptions = {

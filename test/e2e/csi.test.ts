@@ -43,7 +43,7 @@ beforeAll(async () => {
   kubeletRoot = new KubeletRoot(node.dataDir);
   storage = join(node.directory, "storage");
   await serve(kubeletRoot.toHostPath(driver.socket), driver.driver);
-  await serve(join(kubeletRoot.registry, "boats.example.com-reg.sock"), driver.registrar);
+  await serve(join(kubeletRoot.pluginRegistryDir, "boats.example.com-reg.sock"), driver.registrar);
 }, 400_000);
 
 afterAll(async () => {

@@ -46,13 +46,13 @@ const prints = (args: string[], text: string) =>
 
 test("a pod gets a plugin's device, and keeps it when the plugin dies", async () => {
   const root = new KubeletRoot(node.dataDir);
-  server = await sockets.listen(`${root.devicePlugins}/widget.sock`, plugin.methods);
-  await plugin.register(sockets.connect(`${root.devicePlugins}/kubelet.sock`));
+  server = await sockets.listen(`${root.devicePluginsDir}/widget.sock`, plugin.methods);
+  await plugin.register(sockets.connect(`${root.devicePluginsDir}/kubelet.sock`));
   const script = 'echo "$WIDGETS $(head -c 3 /dev/widget-a | wc -c) $(head -c 4 /widget.conf)"; sleep 1000';
   await create("widget", { containers: [{ ...shell("main", script), resources: { limits: { [widget]: "1" } } }] });
   await prints(["logs", "widget"], "a 3 root");
 
-  const lister = sockets.connect(`${root.podResources}/kubelet.sock`);
+  const lister = sockets.connect(`${root.podResourcesDir}/kubelet.sock`);
   const { pods } = await callPlugin(lister, podResources.list, {}, 30_000).finally(() => lister.close());
   expect(pods).toMatchObject([{ containers: [{ devices: [{ resourceName: widget, deviceIds: ["a"] }] }] }]);
 

@@ -3,7 +3,7 @@ import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { readFileSync, readlinkSync } from "node:fs";
 import { join } from "node:path";
 import { describeError } from "../../src/env/log.ts";
-import { sharedShims } from "../../src/node/docker/shim_groups.ts";
+import { sharedShimCount } from "../../src/node/docker/shim_groups.ts";
 import { eventually, must } from "./support/command.ts";
 import { DockerInNamespace } from "./support/docker_in_namespace.ts";
 import { containerdPrograms, installPrograms, newerDocker, startContainerd } from "./support/newer_docker.ts";
@@ -15,7 +15,7 @@ describe.skipIf(newer === undefined)("shared shims (needs Debian 13's Docker)", 
   let host: DockerInNamespace;
   let containerd: Awaited<ReturnType<typeof startContainerd>> | undefined;
   /** One more pod than there are shims, so that at least two pods share one. */
-  const names = Array.from({ length: sharedShims + 1 }, (_, index) => `p${index}`);
+  const names = Array.from({ length: sharedShimCount + 1 }, (_, index) => `p${index}`);
   let [first, second] = ["", ""];
 
   const docker = (...args: string[]) => must("docker", ["-H", `unix://${host.socket}`, ...args]);

@@ -104,7 +104,7 @@ export class VirtualMachine {
     const { memoryMb = 1024, disks = [], lan, kernelParameters = "" } = this.#options;
     const { architecture = processArchitecture() } = this.#options;
     const board = boards[architecture];
-    const program = `qemu-system-${architectureNames[architecture].machine}`;
+    const program = `qemu-system-${architectureNames[architecture].uname}`;
     const isNative = hasKvm && architecture === processArchitecture();
     const emulator = [
       ...(isNative ? ["-accel", "kvm", "-smp", "2", "-cpu", "max"] : [...emulated, "-cpu", board.emulatedCpu]),

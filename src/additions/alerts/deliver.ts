@@ -61,8 +61,8 @@ export async function deliver(target: Target, message: AlertPayload, context: De
       to: mail,
       subject,
       text,
-      mustEncrypt: !plain,
-      limitMs: deliveryTimeoutMs,
+      requireTls: !plain,
+      timeoutMs: deliveryTimeoutMs,
       ...credentials,
       ...caOption,
     });

@@ -39,7 +39,7 @@ export async function startScheduler(options: SchedulerOptions, signal: AbortSig
   const running = runScheduler({ ...options, informers }, signal);
   informers.start(signal);
   await running;
-  await informers.ended();
+  await informers.stopped();
 }
 
 /**

@@ -14,7 +14,7 @@ const headers = [
 const includeDirectory = (architecture: Architecture) =>
   architecture === processArchitecture()
     ? "/usr/include"
-    : `/usr/${architectureNames[architecture].machine}-linux-gnu/include`;
+    : `/usr/${architectureNames[architecture].uname}-linux-gnu/include`;
 
 /**
  * Returns the C expressions whose value in the headers is not the expected one. The host's compiler can check the
@@ -25,7 +25,7 @@ function mismatches(architecture: Architecture, expected: Readonly<Record<string
     ...headers.map((header) => `#include <${header}>`),
     ...Object.entries(expected).map(([name, value]) => `_Static_assert((${name}) == ${value}, "${name}");`),
   ];
-  const macro = (target: Architecture) => `__${architectureNames[target].machine}__`;
+  const macro = (target: Architecture) => `__${architectureNames[target].uname}__`;
   const builtIn = spawnSync("gcc", ["-print-file-name=include"], { encoding: "utf8" }).stdout.trim();
   const crossCompileFlags = [
     ...["-nostdinc", "-isystem", includeDirectory(architecture), "-isystem", builtIn],

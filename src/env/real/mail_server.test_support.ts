@@ -24,30 +24,30 @@ interface Identity {
 
 export async function startMailServer(identity: Identity, startsEncrypted: boolean): Promise<MailServer> {
   const mails: ReceivedMail[] = [];
-  const secure = (socket: Socket) =>
+  const wrapInTls = (socket: Socket) =>
     new TLSSocket(socket, { isServer: true, secureContext: createSecureContext(identity) });
   const server = createServer((socket) => {
     socket.on("error", () => undefined);
-    serve(startsEncrypted ? secure(socket) : socket, startsEncrypted, true);
+    serve(startsEncrypted ? wrapInTls(socket) : socket, startsEncrypted, true);
   });
 
   const serve = (socket: Socket, isEncrypted: boolean, sendGreeting: boolean) => {
     let [from, signedInAs, text, pending] = ["", "", "", ""];
     let to: string[] = [];
-    let isData = false;
+    let isReadingMessage = false;
     const reply = (line: string) => void socket.write(`${line}\r\n`);
     const handleLine = (line: string) => {
-      if (isData) {
+      if (isReadingMessage) {
         if (line !== ".") text += `${line}\n`;
         else {
-          isData = false;
+          isReadingMessage = false;
           mails.push({ from, to, isEncrypted, signedInAs, text });
           [to, text] = [[], ""];
           reply("250 kept");
         }
         return;
       }
-      const [command = "", argument = "", more = ""] = line.split(" ");
+      const [command = "", argument = "", initialResponse = ""] = line.split(" ");
       const address = /<(.*)>/.exec(line)?.[1] ?? "";
       if (command === "EHLO") {
         reply("250-mail.example");
@@ -55,9 +55,9 @@ export async function startMailServer(identity: Identity, startsEncrypted: boole
       } else if (command === "STARTTLS") {
         reply("220 go ahead");
         socket.removeAllListeners("data");
-        serve(secure(socket), true, false);
+        serve(wrapInTls(socket), true, false);
       } else if (command === "AUTH" && argument === "PLAIN") {
-        signedInAs = Buffer.from(more, "base64").toString().slice(1).replace("\0", " ");
+        signedInAs = Buffer.from(initialResponse, "base64").toString().slice(1).replace("\0", " ");
         reply("235 welcome");
       } else if (command === "MAIL") {
         from = address;
@@ -66,7 +66,7 @@ export async function startMailServer(identity: Identity, startsEncrypted: boole
         to.push(address);
         reply("250 ok");
       } else if (command === "DATA") {
-        isData = true;
+        isReadingMessage = true;
         reply("354 go on");
       } else if (command === "QUIT") {
         reply("221 bye");

@@ -14,8 +14,8 @@ const mail = {
   text: "What to do: wherry why node/n2",
   user: "wherry",
   password: "correct horse",
-  mustEncrypt: true,
-  limitMs: 10_000,
+  requireTls: true,
+  timeoutMs: 10_000,
 };
 
 async function issueServerCertificate() {
@@ -67,7 +67,7 @@ test("a server that sends slowly is disconnected at the deadline", async () => {
   await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
   try {
     const url = `smtp://127.0.0.1:${(server.address() as AddressInfo).port}`;
-    await expect(realMailer.send({ ...mail, server: url, limitMs: 300 })).rejects.toThrow(
+    await expect(realMailer.send({ ...mail, server: url, timeoutMs: 300 })).rejects.toThrow(
       "127.0.0.1: timed out after 0.3 s",
     );
     await closed.promise;

@@ -4,7 +4,7 @@ import type { Mailer } from "../mailer.ts";
 import { caOptions } from "./pki/trust.ts";
 
 export const realMailer: Mailer = {
-  async send({ server, from, to, subject, text, mustEncrypt, user, password = "", caPem, limitMs }) {
+  async send({ server, from, to, subject, text, requireTls, user, password = "", caPem, timeoutMs }) {
     const { createTransport } = await import("nodemailer");
     const { protocol, hostname, port } = new URL(server);
     const secure = protocol === "smtps:";
@@ -16,12 +16,12 @@ export const realMailer: Mailer = {
     const failed = Promise.withResolvers<never>();
     const connected = new Promise((resolve) => socket.once("connect", resolve));
     socket.on("error", failed.reject);
-    const deadline = setTimeout(() => failed.reject(new Error(`timed out after ${limitMs / 1000} s`)), limitMs);
+    const deadline = setTimeout(() => failed.reject(new Error(`timed out after ${timeoutMs / 1000} s`)), timeoutMs);
     const transport = createTransport({
       ...address,
       connection: socket,
       secure,
-      requireTLS: !secure && mustEncrypt,
+      requireTLS: !secure && requireTls,
       tls: caOptions(caPem),
       ...(user === undefined ? {} : { auth: { user, pass: password } }),
     });

@@ -7,7 +7,7 @@ import type { PodStatus } from "../../kinds/core/pod/status.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import type { ObservedContainer } from "./runtime.ts";
 
-const label = "io.wherry.applied";
+const appliedSettingsLabelKey = "io.wherry.applied";
 
 const AppliedSettings = z.object({
   user: z.object({ uid: z.number(), gid: z.number(), supplementalGroups: z.array(z.number()).readonly() }).optional(),
@@ -19,7 +19,7 @@ const AppliedSettings = z.object({
 export type AppliedSettings = z.infer<typeof AppliedSettings>;
 
 export function appliedLabel(settings: AppliedSettings): Record<string, string> {
-  return { [label]: JSON.stringify(settings) };
+  return { [appliedSettingsLabelKey]: JSON.stringify(settings) };
 }
 
 /**
@@ -27,7 +27,7 @@ export function appliedLabel(settings: AppliedSettings): Record<string, string> 
  * older Wherry version.
  */
 export function appliedSettings(container: ObservedContainer | undefined): AppliedSettings | undefined {
-  const text = container?.labels[label];
+  const text = container?.labels[appliedSettingsLabelKey];
   return text === undefined ? undefined : AppliedSettings.safeParse(JSON.parse(text)).data;
 }
 
@@ -37,12 +37,12 @@ export function appliedSettings(container: ObservedContainer | undefined): Appli
  */
 export function reportedSettings(status: DeepReadonly<PodStatus>, containerID: string): AppliedSettings | undefined {
   const { containerStatuses = [], initContainerStatuses = [], ephemeralContainerStatuses = [] } = status;
-  const all = [...containerStatuses, ...initContainerStatuses, ...ephemeralContainerStatuses];
-  const { user, imageID, volumeMounts = [] } = all.find((one) => one.containerID === containerID) ?? {};
-  const recursive = volumeMounts.filter(({ recursiveReadOnly }) => recursiveReadOnly === "Enabled");
+  const allStatuses = [...containerStatuses, ...initContainerStatuses, ...ephemeralContainerStatuses];
+  const { user, imageID, volumeMounts = [] } = allStatuses.find((one) => one.containerID === containerID) ?? {};
+  const recursiveMounts = volumeMounts.filter(({ recursiveReadOnly }) => recursiveReadOnly === "Enabled");
   return AppliedSettings.safeParse({
     user: user?.linux,
     imageDigest: imageID?.includes("@") ? imageID : undefined,
-    recursiveReadOnly: recursive.map((one) => one.mountPath),
+    recursiveReadOnly: recursiveMounts.map((one) => one.mountPath),
   }).data;
 }

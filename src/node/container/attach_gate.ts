@@ -10,7 +10,7 @@ const attachTimeoutMs = 60_000;
 
 export class AttachGate {
   readonly #clock: Clock;
-  readonly #waiting = new Map<string, { readonly id: string; readonly attached: AbortController }>();
+  readonly #waitingContainers = new Map<string, { readonly id: string; readonly attached: AbortController }>();
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -19,9 +19,9 @@ export class AttachGate {
   /** Resolves when a client has attached to the created container `id`, after a minute, or on abort. */
   async wait(podUid: string, container: string, id: string, signal: AbortSignal): Promise<void> {
     const [key, attached] = [`${podUid}/${container}`, new AbortController()];
-    this.#waiting.set(key, { id, attached });
+    this.#waitingContainers.set(key, { id, attached });
     await sleep(this.#clock, attachTimeoutMs, AbortSignal.any([signal, attached.signal]));
-    this.#waiting.delete(key);
+    this.#waitingContainers.delete(key);
   }
 
   /**
@@ -31,11 +31,11 @@ export class AttachGate {
   async attach(
     podUid: string,
     container: string,
-    open: (id: string) => Promise<RuntimeStream>,
+    openStream: (id: string) => Promise<RuntimeStream>,
   ): Promise<RuntimeStream | undefined> {
-    const waiting = this.#waiting.get(`${podUid}/${container}`);
+    const waiting = this.#waitingContainers.get(`${podUid}/${container}`);
     if (waiting === undefined) return undefined;
-    const stream = await open(waiting.id);
+    const stream = await openStream(waiting.id);
     waiting.attached.abort();
     async function* output(): RuntimeStream["output"] {
       yield { stream: "stdout", bytes: new Uint8Array() };

@@ -18,7 +18,7 @@ export class BackOff {
   }
 
   /** The remaining delay before a failure at `failedMs` may be retried; 0 if it may be retried now. */
-  waitMs(key: string, failedMs: number, nowMs: number): number {
+  remainingDelayMs(key: string, failedMs: number, nowMs: number): number {
     const entry = this.#entries.get(key);
     if (entry === undefined || failedMs - entry.updatedMs > this.#resetMs) return 0;
     return Math.min(Math.max(0, failedMs + entry.delayMs - nowMs), entry.delayMs);
@@ -32,8 +32,8 @@ export class BackOff {
   /** Records a retry, which doubles the next delay. */
   recordRetry(key: string, failedMs: number, nowMs: number): void {
     const entry = this.#entries.get(key);
-    const startsOver = entry === undefined || failedMs - entry.updatedMs > this.#resetMs;
-    const delayMs = startsOver ? this.#firstMs : nextBackoffMs(entry.delayMs, this.#maxMs);
+    const shouldReset = entry === undefined || failedMs - entry.updatedMs > this.#resetMs;
+    const delayMs = shouldReset ? this.#firstMs : nextBackoffMs(entry.delayMs, this.#maxMs);
     this.#entries.set(key, { delayMs, updatedMs: nowMs });
   }
 

@@ -26,7 +26,7 @@ function buildConfig(
     status: {},
   };
   const baseConfig = containerConfig({
-    ...{ pod, container, attempt: 0, env: [], mounts, devices: [], nodeMemoryBytes: 1, profileRoot: "" },
+    ...{ pod, container, attempt: 0, env: [], mounts, devices: [], nodeMemoryBytes: 1, seccompProfileRoot: "" },
     ...{
       seccompDefault: true,
       imageUser: settings.user ?? imageUser,
@@ -36,7 +36,7 @@ function buildConfig(
     },
   });
   const image = { id: "1", tags: [], sizeBytes: 1, user: "" };
-  return withComposeSettings(baseConfig, { pod, container, image, isEmpty: () => true });
+  return withComposeSettings(baseConfig, { pod, container, image, isEmptyVolume: () => true });
 }
 
 test("raised ulimits, GPUs and device rules require a hostPath volume in the pod", () => {

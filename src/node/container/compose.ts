@@ -40,7 +40,7 @@ export interface ComposeInput {
   readonly container: AnyContainer;
   readonly image: ObservedImage;
   /** Whether the volume is writable and has no files. */
-  isEmpty(volume: string): boolean;
+  isEmptyVolume(volume: string): boolean;
 }
 
 export function withComposeSettings(config: ContainerConfig, input: ComposeInput): ContainerConfig {
@@ -68,14 +68,17 @@ export function withComposeSettings(config: ContainerConfig, input: ComposeInput
     const tmpfs = settings.tmpfs?.[containerPath];
     if (tmpfs !== undefined && volume.emptyDir?.medium === "Memory")
       return [{ ...mount, tmpfs: tmpfsOptionsWithinSpec(tmpfs, mount, volume.emptyDir.sizeLimit) }];
-    const isData = (volume.persistentVolumeClaim ?? volume.hostPath ?? volume.nfs) !== undefined;
+    const isPersistent = (volume.persistentVolumeClaim ?? volume.hostPath ?? volume.nfs) !== undefined;
     // Never copy image files into a read-only hostPath, because an admission policy may allow the hostPath only for
     // reading.
     const isWritable = volume.hostPath === undefined || !mount.readOnly;
-    const shouldFill =
-      (isData || volume.emptyDir) && isWritable && settings.fill?.includes(containerPath) && input.isEmpty(volume.name);
-    if (shouldFill) return [{ ...mount, fillFromImage: true }];
-    return [isData && mount.readOnly && !mount.recursiveReadOnly ? { ...mount, defaultReadOnly: true } : mount];
+    const shouldCopyFromImage =
+      (isPersistent || volume.emptyDir) &&
+      isWritable &&
+      settings.fill?.includes(containerPath) &&
+      input.isEmptyVolume(volume.name);
+    if (shouldCopyFromImage) return [{ ...mount, fillFromImage: true }];
+    return [isPersistent && mount.readOnly && !mount.recursiveReadOnly ? { ...mount, defaultReadOnly: true } : mount];
   });
   const healthCheck = settings.imageHealthCheck &&
     image.healthCheck && { ...image.healthCheck, ...settings.imageHealthCheck };

@@ -22,7 +22,7 @@ import type {
 } from "./runtime.ts";
 import { type ResolvedUser, resolveUser, type UserInput } from "./user.ts";
 
-export const graceLabel = "io.kubernetes.pod.terminationGracePeriod";
+export const gracePeriodLabel = "io.kubernetes.pod.terminationGracePeriod";
 
 const maxUserId = 2 ** 31 - 1;
 
@@ -130,8 +130,8 @@ function oomScore(container: AnyContainer, qosClass: string | undefined, nodeMem
   return Math.min(999, Math.max(3, score));
 }
 
-function seccompOf({ type, localhostProfile = "" }: SeccompProfile, profileRoot: string) {
-  if (type === "Localhost") return { localhost: `${profileRoot}/${localhostProfile}` };
+function seccompOf({ type, localhostProfile = "" }: SeccompProfile, seccompProfileRoot: string) {
+  if (type === "Localhost") return { localhost: `${seccompProfileRoot}/${localhostProfile}` };
   return type === "Unconfined" ? "unconfined" : "default";
 }
 
@@ -140,23 +140,23 @@ function appArmorOf(profile: DeepReadonly<AppArmorProfile> | undefined): Pick<Co
   return { appArmorProfile: profile.type === "Unconfined" ? "unconfined" : (profile.localhostProfile ?? "") };
 }
 
-function securityOf(input: ContainerConfigInput, user: ResolvedUser["request"]): ContainerSecurity {
-  const { pod, container, profileRoot, seccompDefault } = input;
-  const containerContext = container.securityContext ?? {};
-  const podContext = pod.spec.securityContext ?? {};
-  const seccompProfile = containerContext.seccompProfile ??
-    podContext.seccompProfile ?? { type: seccompDefault ? "RuntimeDefault" : "Unconfined" };
-  const seLinuxOptions = { ...podContext.seLinuxOptions, ...containerContext.seLinuxOptions };
+function securityOf(input: ContainerConfigInput, user: ResolvedUser["runtimeIds"]): ContainerSecurity {
+  const { pod, container, seccompProfileRoot, seccompDefault } = input;
+  const containerSecurityContext = container.securityContext ?? {};
+  const podSecurityContext = pod.spec.securityContext ?? {};
+  const seccompProfile = containerSecurityContext.seccompProfile ??
+    podSecurityContext.seccompProfile ?? { type: seccompDefault ? "RuntimeDefault" : "Unconfined" };
+  const seLinuxOptions = { ...podSecurityContext.seLinuxOptions, ...containerSecurityContext.seLinuxOptions };
   const withoutCapPrefix = (name: string) => name.replace(/^CAP_/, "");
   return {
-    privileged: containerContext.privileged ?? false,
+    privileged: containerSecurityContext.privileged ?? false,
     ...user,
-    readOnlyRootFilesystem: containerContext.readOnlyRootFilesystem ?? false,
-    addCapabilities: (containerContext.capabilities?.add ?? []).map(withoutCapPrefix),
-    dropCapabilities: (containerContext.capabilities?.drop ?? []).map(withoutCapPrefix),
-    noNewPrivileges: containerContext.allowPrivilegeEscalation === false,
-    seccompProfile: seccompOf(seccompProfile, profileRoot),
-    ...appArmorOf(containerContext.appArmorProfile ?? podContext.appArmorProfile),
+    readOnlyRootFilesystem: containerSecurityContext.readOnlyRootFilesystem ?? false,
+    addCapabilities: (containerSecurityContext.capabilities?.add ?? []).map(withoutCapPrefix),
+    dropCapabilities: (containerSecurityContext.capabilities?.drop ?? []).map(withoutCapPrefix),
+    noNewPrivileges: containerSecurityContext.allowPrivilegeEscalation === false,
+    seccompProfile: seccompOf(seccompProfile, seccompProfileRoot),
+    ...appArmorOf(containerSecurityContext.appArmorProfile ?? podSecurityContext.appArmorProfile),
     seLinuxLabel: Object.entries(seLinuxOptions).flatMap(([part, value]) => (value ? [`${part}:${value}`] : [])),
   };
 }
@@ -170,7 +170,7 @@ export interface ContainerConfigInput {
   readonly devices: NonNullable<ContainerConfig["devices"]>;
   readonly nodeMemoryBytes: number;
   /** The directory of Localhost seccomp profiles. */
-  readonly profileRoot: string;
+  readonly seccompProfileRoot: string;
   /** If true, a container that specifies no seccomp profile gets Docker's default profile. */
   readonly seccompDefault: boolean;
   /** The image's USER. */
@@ -198,7 +198,7 @@ export function containerConfig(input: ContainerConfigInput): ContainerConfig {
   const args = expandAll(container.args);
   const verifiedUser = nonRootUser(pod, container, input.imageUser);
   rejectUnenforceable(input);
-  const { request, user } = resolveUser(input);
+  const { runtimeIds, user } = resolveUser(input);
   const recursiveReadOnly = input.mounts.filter((mount) => mount.recursiveReadOnly).map((mount) => mount.containerPath);
   return {
     pod: identityOf(pod),
@@ -217,10 +217,10 @@ export function containerConfig(input: ContainerConfigInput): ContainerConfig {
     stdinOnce: container.stdinOnce ?? false,
     tty: container.tty ?? false,
     resources: resourcesOf(container, pod, input.nodeMemoryBytes),
-    security: securityOf(input, { ...verifiedUser, ...request }),
+    security: securityOf(input, { ...verifiedUser, ...runtimeIds }),
     ...(input.pidNamespaceOf === undefined ? {} : { pidNamespaceOf: input.pidNamespaceOf }),
     labels: {
-      [graceLabel]: String(pod.spec.terminationGracePeriodSeconds ?? 30),
+      [gracePeriodLabel]: String(pod.spec.terminationGracePeriodSeconds ?? 30),
       ...resourcesLabel(container),
       ...appliedLabel({ user, imageDigest: input.imageDigest, recursiveReadOnly }),
     },

@@ -14,14 +14,14 @@ export function envFileValue(text: string, key: string): string {
   const source = text.replaceAll("\r\n", "\n");
   // Matches one entry: a comment, a blank line, NAME= followed by a space (an empty value), or NAME='value'. A quoted
   // value may span lines.
-  const entry = /(?:#[^\n]*|([^=\n]*[^=\s])=(?:[ \t][^\n]*|'([^']*)'[ \t]*(?:#[^\n]*)?))?(?:\n|$)/y;
-  const indent = /[ \t]*/y;
-  for (let at = 0; at < source.length; at = entry.lastIndex) {
-    indent.lastIndex = at;
-    indent.test(source);
-    entry.lastIndex = indent.lastIndex;
-    const match = entry.exec(source);
-    if (match === null) throw new Error(`line ${source.slice(0, at).split("\n").length} is not NAME='value'`);
+  const entryPattern = /(?:#[^\n]*|([^=\n]*[^=\s])=(?:[ \t][^\n]*|'([^']*)'[ \t]*(?:#[^\n]*)?))?(?:\n|$)/y;
+  const indentPattern = /[ \t]*/y;
+  for (let offset = 0; offset < source.length; offset = entryPattern.lastIndex) {
+    indentPattern.lastIndex = offset;
+    indentPattern.test(source);
+    entryPattern.lastIndex = indentPattern.lastIndex;
+    const match = entryPattern.exec(source);
+    if (match === null) throw new Error(`line ${source.slice(0, offset).split("\n").length} is not NAME='value'`);
     if (match[1] === key) return match[2] ?? "";
   }
   return "";
@@ -38,17 +38,17 @@ export async function readFileKeys(
     const { volumeName, path, key, optional } = selector;
     const volume = volumes.get(volumeName);
     if (volume === undefined) throw new ConfigError(`cannot find the volume "${volumeName}" referenced by FileKeyRef`);
-    const file = `"${path}" of volume "${volumeName}"`;
+    const fileDescription = `"${path}" of volume "${volumeName}"`;
     let value: string;
     try {
       const bytes = await files.readInside(volume.path, path, maxFileBytes);
       if (bytes === undefined && !optional) throw new Error("it does not exist");
       value = envFileValue(new TextDecoder().decode(bytes), key);
     } catch (error) {
-      throw new ConfigError(`couldn't parse env file ${file}: ${describeError(error)}`);
+      throw new ConfigError(`couldn't parse env file ${fileDescription}: ${describeError(error)}`);
     }
     if (value !== "") values.set(selector, value);
-    else if (!optional) throw new ConfigError(`environment variable key "${key}" not found in file ${file}`);
+    else if (!optional) throw new ConfigError(`environment variable key "${key}" not found in file ${fileDescription}`);
   }
   return values;
 }

@@ -31,7 +31,7 @@ export class LogLinks {
   readonly #log: Log;
   readonly #dockerRootDir: () => Promise<string | undefined>;
   /** The symlinks that were created, by pod UID. */
-  readonly #created = new Map<string, ReadonlyMap<string, string>>();
+  readonly #linksByPodUid = new Map<string, ReadonlyMap<string, string>>();
   #queue: Promise<void> = Promise.resolve();
 
   constructor(files: LinkFiles, dockerRootDir: () => Promise<string | undefined>, log: Log) {
@@ -53,14 +53,15 @@ export class LogLinks {
   async #sync(podUid: string, containers: readonly ObservedContainer[]): Promise<void> {
     const dockerRootDir = await this.#dockerRootDir();
     if (dockerRootDir === undefined) return;
-    const before = this.#created.get(podUid) ?? new Map<string, string>();
-    const wanted = logLinks(containers, dockerRootDir);
-    for (const [path, target] of wanted) if (before.get(path) !== target) await this.#files.link(path, target);
-    for (const path of before.keys()) if (!wanted.has(path)) await this.#files.removeTree(path);
-    if (wanted.size > 0) this.#created.set(podUid, wanted);
+    const existingLinks = this.#linksByPodUid.get(podUid) ?? new Map<string, string>();
+    const desiredLinks = logLinks(containers, dockerRootDir);
+    for (const [path, target] of desiredLinks)
+      if (existingLinks.get(path) !== target) await this.#files.link(path, target);
+    for (const path of existingLinks.keys()) if (!desiredLinks.has(path)) await this.#files.removeTree(path);
+    if (desiredLinks.size > 0) this.#linksByPodUid.set(podUid, desiredLinks);
     else {
-      this.#created.delete(podUid);
-      const [firstPath] = before.keys();
+      this.#linksByPodUid.delete(podUid);
+      const [firstPath] = existingLinks.keys();
       // Remove the pod's directory, /var/log/pods/NAMESPACE_POD_UID.
       if (firstPath?.startsWith(`${podsDir}/`))
         await this.#files.removeTree(firstPath.split("/").slice(0, 5).join("/"));

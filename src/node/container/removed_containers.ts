@@ -17,7 +17,7 @@ const lostMessage = "The container could not be located when the pod was inspect
 /** The exit code for SIGKILL, which Kubernetes also assumes for such a container. */
 const lostExitCode = 137;
 
-const prefix = "docker://";
+const dockerIdPrefix = "docker://";
 
 /** Adds an exited instance to `observed` for each container that ran according to the status but no longer exists. */
 export function withRemovedContainers(pod: Observed<Pod>, observed: PodObservation): PodObservation {
@@ -41,13 +41,13 @@ function removedInstance(
   // A container that is waiting to restart has its last exit in `lastState`.
   const terminated = status.state?.terminated ?? (waiting ? status.lastState?.terminated : undefined);
   const id = terminated?.containerID ?? status.containerID;
-  if (!id?.startsWith(prefix) || (!running && !terminated)) return undefined;
+  if (!id?.startsWith(dockerIdPrefix) || (!running && !terminated)) return undefined;
   const startedAtMs = timeMs(running?.startedAt ?? terminated?.startedAt) ?? 0;
   const lost = terminated === undefined || terminated.reason === lostReason;
   const error = lost ? lostMessage : terminated.reason === "ContainerCannotRun" ? (terminated.message ?? "") : "";
   const sandbox = runningSandbox(observed);
   return {
-    id: id.slice(prefix.length),
+    id: id.slice(dockerIdPrefix.length),
     // A container that started before this sandbox was created ran in an earlier sandbox.
     sandboxId: sandbox !== undefined && startedAtMs >= floorToSecondMs(sandbox.createdAtMs) ? sandbox.id : "",
     pod: { namespace: pod.metadata.namespace ?? "", name: pod.metadata.name, uid: pod.metadata.uid },
@@ -55,7 +55,7 @@ function removedInstance(
     attempt: status.restartCount,
     state: "exited",
     image: status.image,
-    imageId: status.imageID.startsWith(prefix) ? status.imageID.slice(prefix.length) : status.imageID,
+    imageId: status.imageID.startsWith(dockerIdPrefix) ? status.imageID.slice(dockerIdPrefix.length) : status.imageID,
     exitCode: terminated?.exitCode ?? lostExitCode,
     oomKilled: terminated?.reason === "OOMKilled",
     ...(lost ? { lost } : {}),

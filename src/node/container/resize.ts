@@ -18,18 +18,18 @@ export class ContainerResizes {
   /**
    * The resources of resized containers, by container ID. After a kubelet restart, they are read from the pod's status.
    */
-  readonly #applied = new Map<string, Resources>();
+  readonly #resourcesByContainerId = new Map<string, Resources>();
   #errorMessage: string | undefined;
 
   constructor(podContext: PodContext) {
     this.#podContext = podContext;
     const { containerStatuses = [], initContainerStatuses = [] } = podContext.pod?.status ?? {};
     for (const { containerID, resources } of [...containerStatuses, ...initContainerStatuses])
-      if (containerID && resources) this.#applied.set(containerID.replace("docker://", ""), resources);
+      if (containerID && resources) this.#resourcesByContainerId.set(containerID.replace("docker://", ""), resources);
   }
 
-  applied(container: ObservedContainer): Resources {
-    return this.#applied.get(container.id) ?? resourcesAtCreation(container);
+  appliedResources(container: ObservedContainer): Resources {
+    return this.#resourcesByContainerId.get(container.id) ?? resourcesAtCreation(container);
   }
 
   /** Docker's error message, if it rejected the last resize. */
@@ -38,7 +38,7 @@ export class ContainerResizes {
   }
 
   forget(containerId: string): void {
-    this.#applied.delete(containerId);
+    this.#resourcesByContainerId.delete(containerId);
   }
 
   /** Applies the resizes. If Docker rejects any of them, returns the retry delay in milliseconds. */
@@ -48,7 +48,7 @@ export class ContainerResizes {
     for (const { id, container } of resizes)
       try {
         await runtime.updateContainer(id, resourcesOf(container, pod, hostInfo.memoryBytes));
-        this.#applied.set(id, container.resources ?? {});
+        this.#resourcesByContainerId.set(id, container.resources ?? {});
       } catch (error) {
         if (!(error instanceof RuntimeError) || error.code === "Unavailable") throw error;
         errorMessage = error.message;

@@ -17,22 +17,22 @@ import {
 export interface TestCommands {
   readonly image: string;
   /** Runs until it receives SIGTERM. */
-  readonly forever: readonly string[];
+  readonly runsUntilSigterm: readonly string[];
   /** Ignores SIGTERM, and runs until it receives SIGKILL. */
   readonly ignoresSigterm: readonly string[];
   /** Writes `out` to standard output and `err` to standard error, then exits with `code`. */
   printAndExit(out: string, err: string, code: number): readonly string[];
   /** Copies standard input to standard output until EOF. */
-  readonly copy: readonly string[];
+  readonly copiesStdin: readonly string[];
   /** A command that does not exist. */
-  readonly absent: readonly string[];
+  readonly nonexistent: readonly string[];
 }
 
 export interface RuntimeUnderTest {
   readonly runtime: ContainerRuntime;
   /** A runtime for a different cluster on the same Docker daemon. */
   readonly otherCluster: ContainerRuntime;
-  readonly programs: TestCommands;
+  readonly commands: TestCommands;
   /** Returns a pod UID that is unique in this test run. */
   newUid(): string;
 }
@@ -88,8 +88,8 @@ export function containerRuntimeContract(name: string, create: () => Promise<Run
       pod,
       name: "main",
       attempt: 0,
-      image: subject.programs.image,
-      command: subject.programs.forever,
+      image: subject.commands.image,
+      command: subject.commands.runsUntilSigterm,
       env: [{ name: "GREETING", value: "ahoy" }],
       mounts: [],
       stdin: false,
@@ -172,7 +172,7 @@ export function containerRuntimeContract(name: string, create: () => Promise<Run
       expect(sandbox?.labels["example.com/kept"]).toBe("yes");
       const [container] = containers;
       expect(container).toMatchObject({ id, sandboxId, pod, name: "main", attempt: 0, state: "running" });
-      expect(container?.image).toBe(subject.programs.image);
+      expect(container?.image).toBe(subject.commands.image);
       expect(container?.imageId).toMatch(/^sha256:/);
       expect(container?.labels["example.com/hash"]).toBe("1");
       expect(container?.startedAtMs).toBeGreaterThanOrEqual(container?.createdAtMs ?? Number.POSITIVE_INFINITY);
@@ -199,7 +199,7 @@ export function containerRuntimeContract(name: string, create: () => Promise<Run
     });
 
     test("an exited container retains its exit code, stdout and stderr", async () => {
-      const { id } = await startPod({ command: subject.programs.printAndExit("to out", "to err", 3) });
+      const { id } = await startPod({ command: subject.commands.printAndExit("to out", "to err", 3) });
       const exited = await waitForContainer(id, (container) => container.state === "exited");
       expect(exited).toMatchObject({ exitCode: 3, oomKilled: false });
       expect(exited.finishedAtMs).toBeGreaterThanOrEqual(exited.startedAtMs ?? Number.POSITIVE_INFINITY);
@@ -235,7 +235,7 @@ export function containerRuntimeContract(name: string, create: () => Promise<Run
       expect(terminated.exitCode).not.toBe(137);
       const stubbornId = await subject.runtime.createContainer(
         terminated.sandboxId,
-        containerConfig({ name: "stubborn", command: subject.programs.ignoresSigterm }),
+        containerConfig({ name: "stubborn", command: subject.commands.ignoresSigterm }),
       );
       await subject.runtime.startContainer(stubbornId);
       await subject.runtime.stopContainer(stubbornId, 1);
@@ -262,7 +262,7 @@ export function containerRuntimeContract(name: string, create: () => Promise<Run
     });
 
     test("stopping a sandbox kills its containers, and removal is idempotent", async () => {
-      const { sandboxId, id } = await startPod({ command: subject.programs.ignoresSigterm });
+      const { sandboxId, id } = await startPod({ command: subject.commands.ignoresSigterm });
       await subject.runtime.stopPodSandbox(sandboxId);
       await subject.runtime.stopPodSandbox(sandboxId);
       const { sandboxes, containers } = await subject.runtime.list();
@@ -290,10 +290,10 @@ export function containerRuntimeContract(name: string, create: () => Promise<Run
       const noImage = containerConfig({ image: "registry.invalid/absent:1" });
       expect(await errorCodeOf(subject.runtime.createContainer(sandboxId, noImage))).toBe("ImageNotFound");
       expect(await subject.runtime.imageStatus("registry.invalid/absent:1")).toBeUndefined();
-      expect((await subject.runtime.imageStatus(subject.programs.image))?.id).toMatch(/^sha256:/);
+      expect((await subject.runtime.imageStatus(subject.commands.image))?.id).toMatch(/^sha256:/);
       const id = await subject.runtime.createContainer(
         sandboxId,
-        containerConfig({ command: subject.programs.absent }),
+        containerConfig({ command: subject.commands.nonexistent }),
       );
       expect(await errorCodeOf(subject.runtime.startContainer(id))).toBe("StartFailed");
       const { containers } = await subject.runtime.list();
@@ -304,16 +304,16 @@ export function containerRuntimeContract(name: string, create: () => Promise<Run
 
     test("an image in use is not removed, and removing a missing image is not an error", async () => {
       await startPod();
-      const image = await subject.runtime.imageStatus(subject.programs.image);
+      const image = await subject.runtime.imageStatus(subject.commands.image);
       expect(await subject.runtime.removeImage(image?.id ?? "")).toBe(false);
-      expect(await subject.runtime.imageStatus(subject.programs.image)).toEqual(image);
+      expect(await subject.runtime.imageStatus(subject.commands.image)).toEqual(image);
       expect(await subject.runtime.removeImage(`sha256:${"0".repeat(64)}`)).toBe(true);
     });
 
     test("exec returns output and the exit code, forwards EOF on stdin, and times out", async () => {
       const { id } = await startPod();
       const printStream = await subject.runtime.exec(id, {
-        command: subject.programs.printAndExit("here", "there", 7),
+        command: subject.commands.printAndExit("here", "there", 7),
         stdin: false,
         tty: false,
       });
@@ -322,14 +322,18 @@ export function containerRuntimeContract(name: string, create: () => Promise<Run
       expect(decode(chunks, "stderr")).toBe("there\n");
       expect(await printStream.exitCode).toBe(7);
 
-      const copyStream = await subject.runtime.exec(id, { command: subject.programs.copy, stdin: true, tty: false });
+      const copyStream = await subject.runtime.exec(id, {
+        command: subject.commands.copiesStdin,
+        stdin: true,
+        tty: false,
+      });
       await copyStream.writeStdin(new TextEncoder().encode("through"));
       copyStream.endStdin();
       expect(decode(await collect(copyStream.output), "stdout")).toBe("through");
       expect(await copyStream.exitCode).toBe(0);
 
       const slowStream = await subject.runtime.exec(id, {
-        command: subject.programs.ignoresSigterm,
+        command: subject.commands.ignoresSigterm,
         stdin: false,
         tty: false,
         timeoutMs: 200,
@@ -340,7 +344,7 @@ export function containerRuntimeContract(name: string, create: () => Promise<Run
     });
 
     test("attach still receives a container's output after the client closes stdin", async () => {
-      const { id } = await startPod({ command: subject.programs.copy, stdin: true });
+      const { id } = await startPod({ command: subject.commands.copiesStdin, stdin: true });
       const stream = await subject.runtime.attach(id, { stdin: true, tty: false });
       await stream.writeStdin(new TextEncoder().encode("aboard"));
       stream.endStdin();
@@ -358,7 +362,7 @@ export function containerRuntimeContract(name: string, create: () => Promise<Run
     });
 
     test("attach rejects an exited container, because its stream would never end", async () => {
-      const { id } = await startPod({ command: subject.programs.printAndExit("here", "there", 0) });
+      const { id } = await startPod({ command: subject.commands.printAndExit("here", "there", 0) });
       await waitForContainer(id, (container) => container.state === "exited");
       expect(await errorCodeOf(subject.runtime.attach(id, { stdin: true, tty: false }))).toBe("InvalidArgument");
     });

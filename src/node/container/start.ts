@@ -6,7 +6,7 @@ import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { platformProblem } from "../../lib/images/platform.ts";
 import { withDevices } from "../devices/choice.ts";
-import type { ImageEvent } from "../images/puller.ts";
+import type { ImageEventRecorder } from "../images/puller.ts";
 import { type ContainerStart, instancesOf } from "../pod/actions.ts";
 import type { PodDirectory } from "../pod/directory.ts";
 import { ensurePodAddress, runtimeHandlerOf } from "../pod/runtime_class.ts";
@@ -31,11 +31,11 @@ export interface PreparedContainer {
 const configRetryMs = 5000;
 const sourcesMaxAgeMs = 1000;
 
-export class ContainerStarts {
+export class ContainerStarter {
   readonly #podContext: PodContext;
   readonly #directory: PodDirectory;
   readonly #backOff: BackOff;
-  readonly #waiting = new Map<string, Waiting>();
+  readonly #waitingStates = new Map<string, Waiting>();
 
   constructor(podContext: PodContext, directory: PodDirectory, backOff: BackOff) {
     this.#podContext = podContext;
@@ -44,12 +44,12 @@ export class ContainerStarts {
   }
 
   /** Why the container could not be started, for its status. */
-  waiting(container: string): Waiting | undefined {
-    return this.#waiting.get(container);
+  waitingState(container: string): Waiting | undefined {
+    return this.#waitingStates.get(container);
   }
 
   clearWaiting(container: string): void {
-    this.#waiting.delete(container);
+    this.#waitingStates.delete(container);
   }
 
   /**
@@ -70,19 +70,19 @@ export class ContainerStarts {
     } catch (error) {
       await sandboxReady;
       if (error instanceof VolumeError) {
-        this.#podContext.event("Warning", error.reason, error.message);
+        this.#podContext.recordEvent("Warning", error.reason, error.message);
         return { retryMs: configRetryMs };
       }
       if (error instanceof ConfigError) {
-        this.#podContext.event("Warning", "Failed", `Error: ${error.message}`, name);
+        this.#podContext.recordEvent("Warning", "Failed", `Error: ${error.message}`, name);
         return this.#setWaiting(name, { reason: "CreateContainerConfigError", message: error.message }, configRetryMs);
       }
       if (error instanceof RuntimeError && error.code !== "Unavailable" && error.code !== "NotFound") {
         const message = `Error response from daemon: ${dockerMessage(error)}`;
-        this.#podContext.event("Warning", "Failed", `Error: ${message}`, name);
+        this.#podContext.recordEvent("Warning", "Failed", `Error: ${message}`, name);
         return this.#setWaiting(name, { reason: "CreateContainerError", message }, configRetryMs);
       }
-      if (this.#podContext.starting.aborted) return undefined;
+      if (this.#podContext.terminationSignal.aborted) return undefined;
       throw error;
     }
   }
@@ -92,7 +92,7 @@ export class ContainerStarts {
     waiting: Waiting,
     retryMs: number | undefined,
   ): { readonly retryMs: number } | undefined {
-    this.#waiting.set(container, waiting);
+    this.#waitingStates.set(container, waiting);
     return retryMs === undefined ? undefined : { retryMs };
   }
 
@@ -104,16 +104,18 @@ export class ContainerStarts {
     sandboxReady: Promise<void>,
   ): Promise<PreparedContainer | { readonly retryMs: number } | undefined> {
     const { container, attempt } = start;
-    const { context, identity, starting } = this.#podContext;
-    const { client, puller, runtime, clock, hostInfo, profileRoot, settings } = context;
+    const { context, identity, terminationSignal } = this.#podContext;
+    const { client, puller, runtime, clock, hostInfo, seccompProfileRoot, settings } = context;
     const { name } = container;
-    const event = (type: "Normal" | "Warning", reason: string, message: string) =>
-      this.#podContext.event(type, reason, message, name);
+    const recordEvent = (type: "Normal" | "Warning", reason: string, message: string) =>
+      this.#podContext.recordEvent(type, reason, message, name);
     const startedMs = clock.monotonicMs();
     // An unresponsive storage server may block the pod's start, but must not block its termination.
-    const volumes = Promise.race([this.#directory.prepare(pod, podIp), this.#podContext.cancelled]);
+    const volumes = Promise.race([this.#directory.prepare(pod, podIp), this.#podContext.rejectsOnTermination]);
     const [outcome, { volumeStorage: storage, sources: preparedSources, readAtMs }] = await Promise.all([
-      puller.ensure(identity.uid, container, event, starting, (image) => readPullCredentials(client, pod, image)),
+      puller.ensure(identity.uid, container, recordEvent, terminationSignal, (image) =>
+        readPullCredentials(client, pod, image),
+      ),
       volumes,
     ]);
     if (!("image" in outcome)) return this.#setWaiting(name, outcome.waiting, outcome.retryMs);
@@ -124,10 +126,10 @@ export class ContainerStarts {
     const platform = { os: "linux", architecture: outcome.image.architecture ?? "" };
     const mismatch = platformProblem(container.image ?? "", [platform], hostInfo.architecture);
     if (mismatch !== undefined)
-      event("Warning", "ImagePlatformMismatch", `This container needs emulation: ${mismatch}`);
+      recordEvent("Warning", "ImagePlatformMismatch", `This container needs emulation: ${mismatch}`);
     const volumeStorage = new Map(storage);
     for (const volume of imageVolumesOf(pod, container)) {
-      const path = await this.#imageVolume(pod, volume, event);
+      const path = await this.#setUpImageVolume(pod, volume, recordEvent);
       if (typeof path !== "string") return this.#setWaiting(name, path.waiting, path.retryMs);
       volumeStorage.set(volume.name, { path, readOnly: true });
     }
@@ -149,7 +151,7 @@ export class ContainerStarts {
     const sources = areSourcesFresh ? preparedSources : await this.#directory.reload(pod, podIp);
     const env = environmentOf(container, sources, await readFileKeys(context.files, container, volumeStorage));
     const mounts = await this.#directory.mounts(pod, container, attempt, volumeStorage, env, supportsRecursiveReadOnly);
-    const compose = containerSettings(pod, container);
+    const composeSettings = containerSettings(pod, container);
     const baseConfig = containerConfig({
       pod,
       container,
@@ -158,13 +160,13 @@ export class ContainerStarts {
       mounts,
       devices: volumeDevices(container, volumeStorage),
       nodeMemoryBytes: hostInfo.memoryBytes,
-      profileRoot,
+      seccompProfileRoot,
       seccompDefault: settings.seccompDefault,
-      imageUser: compose?.user ?? outcome.image.user,
+      imageUser: composeSettings?.user ?? outcome.image.user,
       // Omit the digest for Compose services. The digest would be reported as the container's `imageID`, and `wherry
       // compose up` from earlier releases replaces any container whose `imageID` is not Docker's image ID.
-      imageDigest: compose ? undefined : await puller.digestOf(container.image ?? "", outcome.image),
-      overrides: compose,
+      imageDigest: composeSettings ? undefined : await puller.digestOf(container.image ?? "", outcome.image),
+      overrides: composeSettings,
       accounts,
       runtimeHandler,
       hasAppArmor: hostInfo.hasAppArmor,
@@ -172,30 +174,32 @@ export class ContainerStarts {
     });
     const emptyVolumes = new Set<string>();
     for (const { name: volume, mountPath } of container.volumeMounts ?? []) {
-      const storage = compose?.fill?.includes(mountPath) ? volumeStorage.get(volume) : undefined;
+      const storage = composeSettings?.fill?.includes(mountPath) ? volumeStorage.get(volume) : undefined;
       if (storage?.readOnly === false && (await context.files.list(storage.path)).length === 0)
         emptyVolumes.add(volume);
     }
-    const isEmpty = (volume: string) => emptyVolumes.has(volume);
-    const config = withComposeSettings(baseConfig, { pod, container, image: outcome.image, isEmpty });
+    const isEmptyVolume = (volume: string) => emptyVolumes.has(volume);
+    const config = withComposeSettings(baseConfig, { pod, container, image: outcome.image, isEmptyVolume });
     if (start.previousExitMs !== undefined) this.#backOff.recordRetry(name, start.previousExitMs, clock.now());
     const id = await this.#podContext.queueStart(() =>
       runtime.createContainer(sandboxId, withDevices(config, devices)),
     );
-    this.#waiting.delete(name);
-    event("Normal", "Created", "Container created");
+    this.#waitingStates.delete(name);
+    recordEvent("Normal", "Created", "Container created");
     return { start, id };
   }
 
   /** Sets up an image volume. Returns its path, or the reason why the container must wait for the image. */
-  async #imageVolume(pod: Observed<Pod>, { name, image: source }: AnyVolume, event: ImageEvent) {
-    const { context, identity, starting } = this.#podContext;
+  async #setUpImageVolume(pod: Observed<Pod>, { name, image: source }: AnyVolume, recordEvent: ImageEventRecorder) {
+    const { context, identity, terminationSignal } = this.#podContext;
     const existingPath = await context.unpackedImages.find(identity.uid, name);
     if (existingPath !== undefined) return existingPath;
-    const pullRequest = { name, image: source?.reference, imagePullPolicy: source?.pullPolicy };
+    const imageToPull = { name, image: source?.reference, imagePullPolicy: source?.pullPolicy };
     const credentials = (image: string) => readPullCredentials(context.client, pod, image);
-    const outcome = await context.puller.ensure(identity.uid, pullRequest, event, starting, credentials);
-    return "image" in outcome ? context.unpackedImages.setUp(identity.uid, name, outcome.image.id, starting) : outcome;
+    const outcome = await context.puller.ensure(identity.uid, imageToPull, recordEvent, terminationSignal, credentials);
+    return "image" in outcome
+      ? context.unpackedImages.setUp(identity.uid, name, outcome.image.id, terminationSignal)
+      : outcome;
   }
 
   /**
@@ -207,7 +211,7 @@ export class ContainerStarts {
       return await this.#podContext.context.runtime.imageAccounts(imageId);
     } catch (error) {
       if (!(error instanceof RuntimeError) || error.code === "Unavailable") throw error;
-      this.#podContext.event("Warning", "FailedToReadImageUsers", describeError(error), container);
+      this.#podContext.recordEvent("Warning", "FailedToReadImageUsers", describeError(error), container);
       return undefined;
     }
   }
@@ -222,14 +226,14 @@ export class ContainerStarts {
 
   async start(pod: Observed<Pod>, { start, id }: PreparedContainer, podIp: string): Promise<void> {
     const { container } = start;
-    const { context, identity, starting } = this.#podContext;
+    const { context, identity, terminationSignal } = this.#podContext;
     const { runtime } = context;
-    const event = (type: "Normal" | "Warning", reason: string, message: string) =>
-      this.#podContext.event(type, reason, message, container.name);
+    const recordEvent = (type: "Normal" | "Warning", reason: string, message: string) =>
+      this.#podContext.recordEvent(type, reason, message, container.name);
     try {
       if (containerSettings(pod, container)?.awaitsAttach) {
-        await context.attachGate.wait(identity.uid, container.name, id, starting);
-        if (starting.aborted) return;
+        await context.attachGate.wait(identity.uid, container.name, id, terminationSignal);
+        if (terminationSignal.aborted) return;
       }
       await ensurePodAddress(this.#podContext, pod);
       await this.#podContext.queueStart(() => runtime.startContainer(id));
@@ -241,18 +245,18 @@ export class ContainerStarts {
       // A failed start counts as an exit: Docker records the reason, and the restart back-off applies.
       if (error instanceof RuntimeError && error.code === "StartFailed") {
         const failureMessage = `failed to start container "${container.name}": Error response from daemon: ${dockerMessage(error)}`;
-        event("Warning", "Failed", `Error: ${failureMessage}`);
+        recordEvent("Warning", "Failed", `Error: ${failureMessage}`);
         return;
       }
       throw error;
     }
-    event("Normal", "Started", "Container started");
+    recordEvent("Normal", "Started", "Container started");
     const hook = container.lifecycle?.postStart;
     if (hook === undefined) return;
     const result = await runHook(this.#podContext, hook, container, id, podIp, hookTimeoutMs);
     if (result.ok) return;
-    event("Warning", "FailedPostStartHook", `PostStartHook failed: ${result.message}`);
-    event("Normal", "Killing", "FailedPostStartHook");
+    recordEvent("Warning", "FailedPostStartHook", `PostStartHook failed: ${result.message}`);
+    recordEvent("Normal", "Killing", "FailedPostStartHook");
     await runtime.stopContainer(id, Number(pod.spec.terminationGracePeriodSeconds ?? 30));
   }
 }

@@ -3,7 +3,7 @@ import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { isSidecar } from "../pod/actions.ts";
 import { containerSpec, type PodContext } from "../pod/worker_context.ts";
-import { graceLabel } from "./config.ts";
+import { gracePeriodLabel } from "./config.ts";
 import type { AnyContainer } from "./environment.ts";
 import { runHook } from "./lifecycle_hook.ts";
 
@@ -26,10 +26,10 @@ export async function stopContainer(
   if (hook && spec && graceMs > 0) {
     const podIp = (pod && podContext.podIp(pod)) ?? "";
     const { ok, message } = await runHook(podContext, hook, spec, id, podIp, graceMs);
-    if (!ok) podContext.event("Warning", "FailedPreStopHook", `PreStopHook failed: ${message}`, spec.name);
+    if (!ok) podContext.recordEvent("Warning", "FailedPreStopHook", `PreStopHook failed: ${message}`, spec.name);
   }
-  const leftMs = Math.max(graceMs - (clock.monotonicMs() - startedMs), hook ? minGraceAfterHookMs : 0);
-  await runtime.stopContainer(id, Math.ceil(leftMs / 1000));
+  const remainingMs = Math.max(graceMs - (clock.monotonicMs() - startedMs), hook ? minGraceAfterHookMs : 0);
+  await runtime.stopContainer(id, Math.ceil(remainingMs / 1000));
 }
 
 /** Stops the main containers, then the sidecars one at a time in reverse order. They all share one grace period. */
@@ -48,8 +48,8 @@ export async function stopContainers(
   ])
     await Promise.all(
       group.map(({ id, name, labels }) => {
-        podContext.event("Normal", "Killing", `Stopping container ${name}`, name);
-        const totalSeconds = Number(graceSeconds ?? labels[graceLabel] ?? 30);
+        podContext.recordEvent("Normal", "Killing", `Stopping container ${name}`, name);
+        const totalSeconds = Number(graceSeconds ?? labels[gracePeriodLabel] ?? 30);
         const remainingSeconds = Math.max(
           totalSeconds - (clock.monotonicMs() - startedMs) / 1000,
           Math.min(totalSeconds, minGraceSeconds),

@@ -9,9 +9,9 @@ const maxMessageBytes = 4096;
 const maxLogTailLength = 2048;
 const logTimeoutMs = 10_000;
 
-/** Returns the host path of a container's termination message file. `root` is the pod's directory. */
-export function terminationFile(root: string, container: string, attempt: number): string {
-  return `${root}/containers/${container}/termination-${attempt}`;
+/** Returns the host path of a container's termination message file. */
+export function terminationFile(podDirectory: string, container: string, attempt: number): string {
+  return `${podDirectory}/containers/${container}/termination-${attempt}`;
 }
 
 export class TerminationMessages {
@@ -32,11 +32,11 @@ export class TerminationMessages {
 
   /** Reads the messages of the containers that have exited since the last call. */
   async read(pod: Observed<Pod>): Promise<void> {
-    const { root, context } = this.#podContext;
+    const { podDirectory, context } = this.#podContext;
     for (const { id, name, attempt, state, exitCode } of this.#podContext.observation().containers) {
       if (state !== "exited" || this.#messages.has(id)) continue;
       const spec = containerSpec(pod, name);
-      const bytes = await context.files.readFile(terminationFile(root, name, attempt), maxMessageBytes);
+      const bytes = await context.files.readFile(terminationFile(podDirectory, name, attempt), maxMessageBytes);
       let text = bytes ? new TextDecoder().decode(bytes) : "";
       if (text === "" && spec?.terminationMessagePolicy === "FallbackToLogsOnError" && exitCode !== 0)
         text = await this.#lastLogLines(id);

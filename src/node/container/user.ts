@@ -32,7 +32,7 @@ export interface UserInput {
 
 export interface ResolvedUser {
   /** The IDs to pass to the runtime. */
-  readonly request: Pick<ContainerSecurity, "runAsUser" | "runAsGroup" | "supplementalGroups">;
+  readonly runtimeIds: Pick<ContainerSecurity, "runAsUser" | "runAsGroup" | "supplementalGroups">;
   /** The IDs that the process gets, for the container's status. Absent if they are unknown. */
   readonly user?: ContainerUser;
 }
@@ -45,8 +45,8 @@ const isNumber = (text: string | undefined): text is string => text !== undefine
  */
 function entriesOf(text: string) {
   return text.split("\n").flatMap((line) => {
-    const [name = "", , id, fourth = ""] = line.trim().split(":");
-    return isNumber(id) && !name.startsWith("#") ? [{ name, id: Number(id), fourth }] : [];
+    const [name = "", , id, gidOrMembers = ""] = line.trim().split(":");
+    return isNumber(id) && !name.startsWith("#") ? [{ name, id: Number(id), gidOrMembers }] : [];
   });
 }
 
@@ -57,14 +57,14 @@ function entriesOf(text: string) {
  * passed. So if a group is set or the policy is Strict, the IDs are resolved here and passed as numbers.
  */
 export function resolveUser({ pod, container, imageUser, accounts, overrides }: UserInput): ResolvedUser {
-  const podContext = pod.spec.securityContext ?? {};
-  const runAsUser = container.securityContext?.runAsUser ?? podContext.runAsUser;
-  const runAsGroup = container.securityContext?.runAsGroup ?? podContext.runAsGroup;
+  const podSecurityContext = pod.spec.securityContext ?? {};
+  const runAsUser = container.securityContext?.runAsUser ?? podSecurityContext.runAsUser;
+  const runAsGroup = container.securityContext?.runAsGroup ?? podSecurityContext.runAsGroup;
   const podGroups = [
-    ...(podContext.supplementalGroups ?? []),
-    ...(podContext.fsGroup === undefined ? [] : [podContext.fsGroup]),
+    ...(podSecurityContext.supplementalGroups ?? []),
+    ...(podSecurityContext.fsGroup === undefined ? [] : [podSecurityContext.fsGroup]),
   ];
-  const isStrict = podContext.supplementalGroupsPolicy === "Strict";
+  const isStrict = podSecurityContext.supplementalGroupsPolicy === "Strict";
   const [userName = "", imageGroup = ""] = (runAsUser === undefined ? imageUser : String(runAsUser)).split(":");
   const wantedUser = userName || "0";
   const wantedGroup = runAsGroup === undefined ? imageGroup : String(runAsGroup);
@@ -79,25 +79,27 @@ export function resolveUser({ pod, container, imageUser, accounts, overrides }: 
     isNumber(wantedUser) ? id === Number(wantedUser) : name === wantedUser,
   );
   const uid = isNumber(wantedUser) ? Number(wantedUser) : account?.id;
-  const defaultGid = accounts && (isNumber(account?.fourth) ? Number(account.fourth) : 0);
+  const defaultGid = accounts && (isNumber(account?.gidOrMembers) ? Number(account.gidOrMembers) : 0);
   const namedGid = isNumber(wantedGroup) ? Number(wantedGroup) : groups.find(({ name }) => name === wantedGroup)?.id;
   const gid = wantedGroup === "" ? defaultGid : namedGid;
 
-  const unresolvedRequest = {
+  const unresolvedIds = {
     ...(runAsUser === undefined ? {} : { runAsUser: Number(runAsUser) }),
     supplementalGroups: podGroups.map(Number),
   };
   if (uid === undefined || gid === undefined) {
     if (overrides?.user !== undefined)
       throw new ConfigError(`cannot find the user "${overrides.user}" in the image's /etc/passwd and /etc/group`);
-    if (!isStrict && runAsGroup === undefined) return { request: unresolvedRequest };
+    if (!isStrict && runAsGroup === undefined) return { runtimeIds: unresolvedIds };
     const missingEntry = uid === undefined ? `user "${wantedUser}"` : `the group of user "${wantedUser}"`;
     throw new ConfigError(
       `cannot find ${missingEntry} in the image's /etc/passwd and /etc/group, which ` +
         `${isStrict ? "supplementalGroupsPolicy: Strict" : "runAsGroup"} needs. Set both runAsUser and runAsGroup`,
     );
   }
-  const memberships = groups.filter(({ fourth }) => account !== undefined && fourth.split(",").includes(account.name));
+  const memberships = groups.filter(
+    ({ gidOrMembers }) => account !== undefined && gidOrMembers.split(",").includes(account.name),
+  );
   // Compose services behave as in Docker: an explicit group turns off the user's memberships from /etc/group.
   const skipsMemberships = isStrict || (overrides !== undefined && wantedGroup !== "");
   const additionalGroups = [
@@ -105,7 +107,7 @@ export function resolveUser({ pod, container, imageUser, accounts, overrides }: 
   ];
   const isExplicit = isStrict || wantedGroup !== "" || overrides?.user !== undefined;
   return {
-    request: isExplicit ? { runAsUser: uid, runAsGroup: gid, supplementalGroups: additionalGroups } : unresolvedRequest,
+    runtimeIds: isExplicit ? { runAsUser: uid, runAsGroup: gid, supplementalGroups: additionalGroups } : unresolvedIds,
     user: { uid, gid, supplementalGroups: [...new Set([gid, ...additionalGroups])] },
   };
 }

@@ -20,7 +20,7 @@ export interface AttachmentsOptions {
   readonly clock: Clock;
   readonly nodeName: string;
   /** Lists the volumes that pods were using when the kubelet started, named as in `status.volumesInUse`. */
-  inUse(): Promise<readonly string[]>;
+  listVolumesInUse(): Promise<readonly string[]>;
 }
 
 export interface AttachableVolume {
@@ -35,8 +35,8 @@ const maxDelayMs = 1000;
 
 export class Attachments {
   readonly #options: AttachmentsOptions;
-  #names: Promise<Set<string>> | undefined;
-  #reporting: Promise<void> = Promise.resolve();
+  #loadedNamesInUse: Promise<Set<string>> | undefined;
+  #lastStatusWrite: Promise<void> = Promise.resolve();
 
   constructor(options: AttachmentsOptions) {
     this.#options = options;
@@ -47,11 +47,11 @@ export class Attachments {
    * attached until `release` is called. Throws VolumeError after two minutes, or if `signal` is aborted. `name` is the
    * volume's name in the pod.
    */
-  async wait({ driver, handle }: AttachableVolume, name: string, signal: AbortSignal): Promise<StringMap> {
+  async waitUntilAttached({ driver, handle }: AttachableVolume, name: string, signal: AbortSignal): Promise<StringMap> {
     const { client, clock, nodeName } = this.#options;
     const attachedName = attachedVolumeName(driver, handle);
     (await this.#namesInUse()).add(attachedName);
-    await this.report();
+    await this.reportVolumesInUse();
     const deadlineMs = clock.monotonicMs() + attachTimeoutMs;
     for (let delayMs = firstDelayMs; ; delayMs = nextBackoffMs(delayMs, maxDelayMs)) {
       const { status } = await client.get(nodeKind, { name: nodeName });
@@ -68,13 +68,13 @@ export class Attachments {
   /** Removes the volume from `status.volumesInUse`. Throws if the Node cannot be updated. */
   async release({ driver, handle }: AttachableVolume): Promise<void> {
     (await this.#namesInUse()).delete(attachedVolumeName(driver, handle));
-    await this.report();
+    await this.reportVolumesInUse();
   }
 
   /** Writes the volumes in use to the Node's status, unless it is already up to date. */
-  report(): Promise<void> {
+  reportVolumesInUse(): Promise<void> {
     const { client, nodeName } = this.#options;
-    const statusWrite = this.#reporting.then(async () => {
+    const statusWrite = this.#lastStatusWrite.then(async () => {
       const volumesInUse = [...(await this.#namesInUse())].sort();
       const { status } = await client.get(nodeKind, { name: nodeName });
       if (sameValue(status.volumesInUse ?? [], volumesInUse)) return;
@@ -83,15 +83,15 @@ export class Attachments {
         subresource: "status",
       });
     });
-    this.#reporting = statusWrite.catch(() => undefined);
+    this.#lastStatusWrite = statusWrite.catch(() => undefined);
     return statusWrite;
   }
 
   #namesInUse(): Promise<Set<string>> {
-    const loading = this.#names ?? this.#options.inUse().then((names) => new Set(names));
-    this.#names = loading;
+    const loading = this.#loadedNamesInUse ?? this.#options.listVolumesInUse().then((names) => new Set(names));
+    this.#loadedNamesInUse = loading;
     loading.catch(() => {
-      this.#names = undefined;
+      this.#loadedNamesInUse = undefined;
     });
     return loading;
   }

@@ -19,7 +19,7 @@ export interface CsiOptions {
   readonly log: Log;
   readonly events: Pick<EventRecorder, "report">;
   readonly nodeName: string;
-  readonly directory: KubeletRoot;
+  readonly kubeletRoot: KubeletRoot;
   readonly files: PodFiles;
   readonly plugins: PluginLink;
   readonly devices?: CsiDriversOptions["devices"];
@@ -35,16 +35,16 @@ export interface Csi {
 }
 
 export function createCsi(options: CsiOptions): Csi {
-  const { files, directory } = options;
+  const { files, kubeletRoot } = options;
   const dataFiles = new VolumeDataFiles(files);
-  const inUse = async () => {
-    const all = await dataFiles.listAll(directory.pods);
+  const listVolumesInUse = async () => {
+    const all = await dataFiles.listAll(kubeletRoot.podsDir);
     return all.flatMap(({ data }) =>
       data.isAttachable ? [attachedVolumeName(data.driverName, data.volumeHandle)] : [],
     );
   };
-  const attachments = new Attachments({ ...options, inUse });
-  const drivers = new CsiDrivers({ ...options, afterSync: () => attachments.report() });
+  const attachments = new Attachments({ ...options, listVolumesInUse });
+  const drivers = new CsiDrivers({ ...options, afterSync: () => attachments.reportVolumesInUse() });
   return {
     storage: new CsiStorage({ ...options, dataFiles, drivers, attachments }),
     run: (signal) => drivers.run(signal),

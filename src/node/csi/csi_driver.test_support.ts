@@ -163,7 +163,7 @@ export class DriverOnNode extends TestDriver {
   }
 
   get #registrationSocket(): string {
-    return `${this.#directory.registry}/${this.name}-reg.sock`;
+    return `${this.#directory.pluginRegistryDir}/${this.name}-reg.sock`;
   }
 
   /** Starts the driver and its registrar sidecar. */

@@ -13,7 +13,7 @@ import type { GrpcChannel } from "../../protocols/grpc/grpc.ts";
 import type { KubeletRoot } from "../kubelet_root.ts";
 import { CsiDriver, type NodeInfo } from "./csi_driver.ts";
 import { pluginRegistration } from "./csi_messages.ts";
-import { CsiNodeRecord } from "./csi_node.ts";
+import { CsiNodePublisher } from "./csi_node.ts";
 import { callPlugin } from "./plugin_call.ts";
 import type { PluginLink, PluginSocket } from "./plugin_link.ts";
 
@@ -22,7 +22,7 @@ export interface CsiDriversOptions {
   readonly clock: Clock;
   readonly log: Log;
   readonly nodeName: string;
-  readonly directory: KubeletRoot;
+  readonly kubeletRoot: KubeletRoot;
   readonly plugins: PluginLink;
   /**
    * Registers the device plugins that appear in the registry directory. They are not deregistered here, because the
@@ -58,7 +58,7 @@ interface Registration {
 export class CsiDrivers {
   readonly #options: CsiDriversOptions;
   readonly #log: Log;
-  readonly #record: CsiNodeRecord;
+  readonly #csiNode: CsiNodePublisher;
   readonly #registrations = new Map<string, Registration>();
   /** Serialises API writes. */
   #lastWrite: Promise<void> = Promise.resolve();
@@ -67,7 +67,7 @@ export class CsiDrivers {
   constructor(options: CsiDriversOptions) {
     this.#options = options;
     this.#log = options.log.with({ area: "csi" });
-    this.#record = new CsiNodeRecord(options.client, options.nodeName);
+    this.#csiNode = new CsiNodePublisher(options.client, options.nodeName);
   }
 
   /** Returns undefined if the driver is not registered, or its sidecar has exited. */
@@ -78,8 +78,8 @@ export class CsiDrivers {
 
   /** Runs until `signal` is aborted, and leaves volumes mounted. Never throws. */
   async run(signal: AbortSignal): Promise<void> {
-    const { clock, plugins, directory } = this.#options;
-    const stopWatching = plugins.watch(directory.registry, () => this.#wake());
+    const { clock, plugins, kubeletRoot } = this.#options;
+    const stopWatching = plugins.watch(kubeletRoot.pluginRegistryDir, () => this.#wake());
     let isFailing = false;
     while (!signal.aborted) {
       const wakeController = new AbortController();
@@ -106,8 +106,10 @@ export class CsiDrivers {
 
   /** Reconciles the registrations with the sockets in the registry directory. Returns the delay until the next sync. */
   async #sync(): Promise<number> {
-    const { plugins, directory, clock } = this.#options;
-    const socketsByPath = new Map((await plugins.sockets(directory.registry)).map((socket) => [socket.path, socket]));
+    const { plugins, kubeletRoot, clock } = this.#options;
+    const socketsByPath = new Map(
+      (await plugins.listSockets(kubeletRoot.pluginRegistryDir)).map((socket) => [socket.path, socket]),
+    );
     for (const [path, { socket, driver, isInProgress }] of this.#registrations) {
       if (socketsByPath.get(path)?.id === socket.id || isInProgress) continue;
       this.#registrations.delete(path);
@@ -131,10 +133,10 @@ export class CsiDrivers {
       else void this.#register(registration);
     }
     // Publish the drivers again if needed, because the CSINode is deleted together with its Node.
-    const publishedNames = new Set((await this.#record.ensure()).spec.drivers?.map(({ name }) => name));
+    const publishedNames = new Set((await this.#csiNode.ensure()).spec.drivers?.map(({ name }) => name));
     for (const { driver, info } of this.#registrations.values())
       if (driver !== undefined && info !== undefined && !publishedNames.has(driver.name))
-        await this.#write(() => this.#record.add(driver.name, info));
+        await this.#enqueueWrite(() => this.#csiNode.add(driver.name, info));
     await this.#options.afterSync();
     return delayMs;
   }
@@ -144,7 +146,7 @@ export class CsiDrivers {
     this.#log.info("CSI driver deregistered", { driver: driver.name });
     // If the socket was replaced, the driver is about to register again and update its entry.
     if (!isSocketGone) return;
-    this.#write(() => this.#record.remove(driver.name)).catch((error: unknown) => {
+    this.#enqueueWrite(() => this.#csiNode.remove(driver.name)).catch((error: unknown) => {
       this.#log.warn("cannot remove a deregistered CSI driver from CSINode", {
         driver: driver.name,
         error: describeError(error),
@@ -186,14 +188,14 @@ export class CsiDrivers {
 
   /** Connects to the registrar's driver and publishes it in the API. Returns undefined for a device plugin. */
   async #handshake(registration: Registration, registrar: GrpcChannel): Promise<CsiDriver | undefined> {
-    const { plugins, directory, devices } = this.#options;
+    const { plugins, kubeletRoot, devices } = this.#options;
     const { type, name, endpoint, supportedVersions } = await callPlugin(
       registrar,
       pluginRegistration.getInfo,
       {},
       registrarTimeoutMs,
     );
-    const socket = endpoint === "" ? registration.socket.path : directory.toHostPath(endpoint);
+    const socket = endpoint === "" ? registration.socket.path : kubeletRoot.toHostPath(endpoint);
     if (type === "DevicePlugin" && devices !== undefined) {
       await devices.register(name, socket, supportedVersions);
       registration.isDevicePlugin = true;
@@ -207,7 +209,7 @@ export class CsiDrivers {
     const driver = new CsiDriver(name, plugins.connect(socket));
     try {
       const info = await driver.info();
-      await this.#write(() => this.#record.add(name, info));
+      await this.#enqueueWrite(() => this.#csiNode.add(name, info));
       registration.info = info;
       return driver;
     } catch (error) {
@@ -216,7 +218,7 @@ export class CsiDrivers {
     }
   }
 
-  #write(write: () => Promise<void>): Promise<void> {
+  #enqueueWrite(write: () => Promise<void>): Promise<void> {
     const written = this.#lastWrite.then(write);
     this.#lastWrite = written.catch(() => undefined);
     return written;

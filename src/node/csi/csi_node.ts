@@ -12,7 +12,7 @@ const nodeIdAnnotation = "csi.volume.kubernetes.io/nodeid";
 const maxVolumes = 2 ** 31 - 1;
 const maxAttempts = 8;
 
-export class CsiNodeRecord {
+export class CsiNodePublisher {
   readonly #client: Client;
   readonly #nodeName: string;
 
@@ -42,7 +42,7 @@ export class CsiNodeRecord {
   /** Adds the driver to the Node and the CSINode. Throws if its topology conflicts with the node's existing labels. */
   async add(driver: string, info: NodeInfo): Promise<void> {
     // Update the Node first, because clients that find the driver in CSINode expect its topology labels.
-    await this.#changeNode((ids, labels) => {
+    await this.#changeNode((nodeIds, labels) => {
       for (const [key, value] of Object.entries(info.topology)) {
         const existing = labels[key];
         if (existing !== undefined && existing !== value)
@@ -50,7 +50,7 @@ export class CsiNodeRecord {
             `detected topology value collision: driver reported "${key}":"${value}" but existing label is "${key}":"${existing}"`,
           );
       }
-      return { ids: { ...ids, [driver]: info.nodeId }, labels: info.topology };
+      return { nodeIds: { ...nodeIds, [driver]: info.nodeId }, labels: info.topology };
     });
     const topologyKeys = Object.keys(info.topology).sort();
     const count = Math.min(info.maxVolumes, maxVolumes);
@@ -74,7 +74,7 @@ export class CsiNodeRecord {
     await this.#changeDrivers((drivers) =>
       drivers.some(({ name }) => name === driver) ? drivers.filter(({ name }) => name !== driver) : drivers,
     );
-    await this.#changeNode(({ [driver]: _, ...ids }) => ({ ids, labels: {} }));
+    await this.#changeNode(({ [driver]: _, ...nodeIds }) => ({ nodeIds, labels: {} }));
   }
 
   async #changeDrivers(change: (drivers: readonly CSINodeDriver[]) => readonly CSINodeDriver[]): Promise<void> {
@@ -97,16 +97,16 @@ export class CsiNodeRecord {
 
   async #changeNode(
     change: (
-      ids: Readonly<Record<string, string>>,
+      nodeIds: Readonly<Record<string, string>>,
       labels: Readonly<Record<string, string>>,
-    ) => { readonly ids: Readonly<Record<string, string>>; readonly labels: Readonly<Record<string, string>> },
+    ) => { readonly nodeIds: Readonly<Record<string, string>>; readonly labels: Readonly<Record<string, string>> },
   ): Promise<void> {
     await this.#retryOnConflict(async () => {
       const node = await this.#client.get(nodeKind, { name: this.#nodeName });
       const { annotations = {}, labels = {}, resourceVersion } = node.metadata;
       const oldAnnotation = annotations[nodeIdAnnotation];
-      const desired = change(readIds(oldAnnotation), labels);
-      const newAnnotation = Object.keys(desired.ids).length === 0 ? undefined : JSON.stringify(desired.ids);
+      const desired = change(parseNodeIds(oldAnnotation), labels);
+      const newAnnotation = Object.keys(desired.nodeIds).length === 0 ? undefined : JSON.stringify(desired.nodeIds);
       const hasLabels = Object.entries(desired.labels).every(([key, value]) => labels[key] === value);
       if (hasLabels && newAnnotation === oldAnnotation) return;
       const metadata = {
@@ -129,11 +129,11 @@ export class CsiNodeRecord {
   }
 }
 
-function readIds(annotation: string | undefined): Readonly<Record<string, string>> {
+function parseNodeIds(annotation: string | undefined): Readonly<Record<string, string>> {
   try {
-    const ids: unknown = JSON.parse(annotation ?? "{}");
-    if (typeof ids !== "object" || ids === null) return {};
-    return Object.fromEntries(Object.entries(ids).filter(([, id]) => typeof id === "string"));
+    const nodeIds: unknown = JSON.parse(annotation ?? "{}");
+    if (typeof nodeIds !== "object" || nodeIds === null) return {};
+    return Object.fromEntries(Object.entries(nodeIds).filter(([, id]) => typeof id === "string"));
   } catch {
     return {};
   }

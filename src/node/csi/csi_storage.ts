@@ -31,15 +31,15 @@ import {
 } from "./csi_volume.ts";
 import { KeyedMutex } from "./keyed_mutex.ts";
 import { DriverError } from "./plugin_call.ts";
-import { podContext, readSecret } from "./pod_context.ts";
+import { podVolumeContext, readSecret } from "./pod_context.ts";
 import type { VolumeData, VolumeDataFiles } from "./volume_data.ts";
 import { type ExpansionOptions, finishExpansion, pendingExpansion } from "./volume_expansion.ts";
 
 export interface CsiStorageOptions extends ExpansionOptions {
   readonly files: PodFiles;
-  readonly directory: KubeletRoot;
+  readonly kubeletRoot: KubeletRoot;
   readonly drivers: Pick<CsiDrivers, "find">;
-  readonly attachments: Pick<Attachments, "wait" | "release">;
+  readonly attachments: Pick<Attachments, "waitUntilAttached" | "release">;
   readonly dataFiles: VolumeDataFiles;
 }
 
@@ -57,7 +57,7 @@ interface MountContext {
 
 interface PodLocation {
   readonly uid: string;
-  readonly root: string;
+  readonly podDirectory: string;
 }
 
 const directoryMode = 0o750;
@@ -79,14 +79,14 @@ export class CsiStorage implements StoragePlugin {
   }
 
   async tearDown(pod: PodLocation): Promise<void> {
-    for (const data of await this.#options.dataFiles.list(pod.root))
+    for (const data of await this.#options.dataFiles.list(pod.podDirectory))
       await this.#locks.run(attachedVolumeName(data.driverName, data.volumeHandle), () => this.#release(pod, data));
   }
 
   async #setUp(request: VolumeRequest, volume: CsiVolume): Promise<string> {
-    const { files, directory, nodeName, dataFiles } = this.#options;
-    const { root, pod } = request;
-    const target = targetPath(directory, volume, { uid: pod.metadata.uid, root });
+    const { files, kubeletRoot, nodeName, dataFiles } = this.#options;
+    const { podDirectory, pod } = request;
+    const target = targetPath(kubeletRoot, volume, { uid: pod.metadata.uid, podDirectory });
     this.#volumes.set(target, volume);
     // After a container restart, the volume is already mounted. Return early, so that restarts work while the driver is
     // down.
@@ -101,21 +101,21 @@ export class CsiStorage implements StoragePlugin {
       ...(volume.isInline ? {} : { attachmentID: attachmentName(volume.driver, volume.handle, nodeName) }),
       isAttachable: isAttachable(volume, driverSpec),
     };
-    await dataFiles.write(root, data);
+    await dataFiles.write(podDirectory, data);
     const publishContext = await this.#waitForAttachment(request, volume, driverSpec);
     const mountContext = { request, volume, driverSpec, publishContext };
 
     const driver = this.#driverFor(volume);
     const staging = await runStep("MountVolume.MountDevice failed", volume, async () => {
       if (volume.isInline || !(await driver.supports("stageUnstageVolume"))) return "";
-      const path = stagingPath(directory, volume);
+      const path = stagingPath(kubeletRoot, volume);
       data = { ...data, stagingPath: path };
-      await dataFiles.write(root, data);
+      await dataFiles.write(podDirectory, data);
       if (!(await files.isMounted(path))) await this.#stage(driver, mountContext, path);
       return path;
     });
     await runStep("MountVolume.SetUp failed", volume, async () => {
-      await dataFiles.write(root, { ...data, targetPath: target });
+      await dataFiles.write(podDirectory, { ...data, targetPath: target });
       await this.#publish(driver, mountContext, staging, target);
       await this.#applyFsGroup(driver, mountContext, target);
     });
@@ -132,11 +132,14 @@ export class CsiStorage implements StoragePlugin {
     return this.#locks.run(attachedVolumeName(volume.driver, volume.handle), async () => {
       const driverSpec = await this.#driverSpec(volume.driver);
       if (driverSpec?.requiresRepublish !== true && pendingExpansion(request) === undefined) return;
-      const { directory, files } = this.#options;
-      const target = targetPath(directory, volume, { uid: request.pod.metadata.uid, root: request.root });
+      const { kubeletRoot, files } = this.#options;
+      const target = targetPath(kubeletRoot, volume, {
+        uid: request.pod.metadata.uid,
+        podDirectory: request.podDirectory,
+      });
       const driver = this.#driverFor(volume);
       const staging =
-        !volume.isInline && (await driver.supports("stageUnstageVolume")) ? stagingPath(directory, volume) : "";
+        !volume.isInline && (await driver.supports("stageUnstageVolume")) ? stagingPath(kubeletRoot, volume) : "";
       const mountContext = {
         request,
         volume,
@@ -153,26 +156,26 @@ export class CsiStorage implements StoragePlugin {
     const volume = this.#volumes.get(path);
     const driver = volume && this.#options.drivers.find(volume.driver);
     if (volume === undefined || driver === undefined) return undefined;
-    const { directory } = this.#options;
+    const { kubeletRoot } = this.#options;
     try {
       if (!(await driver.supports("getVolumeStats"))) return undefined;
       const isStaged = !volume.isInline && (await driver.supports("stageUnstageVolume"));
-      const staging = isStaged ? directory.toContainerPath(stagingPath(directory, volume)) : "";
-      return await driver.stats(volume.handle, directory.toContainerPath(path), staging);
+      const staging = isStaged ? kubeletRoot.toContainerPath(stagingPath(kubeletRoot, volume)) : "";
+      return await driver.stats(volume.handle, kubeletRoot.toContainerPath(path), staging);
     } catch {
       return undefined;
     }
   }
 
   async #expand(driver: CsiDriver, { request, volume }: MountContext, staging: string, target: string): Promise<void> {
-    const { client, directory } = this.#options;
+    const { client, kubeletRoot } = this.#options;
     const requiredBytes = pendingExpansion(request);
     if (requiredBytes === undefined || !(await driver.supports("expandVolume"))) return;
     await finishExpansion(this.#options, request, async () =>
       driver.expand({
         volumeId: volume.handle,
-        volumePath: directory.toContainerPath(target),
-        stagingTargetPath: staging === "" ? "" : directory.toContainerPath(staging),
+        volumePath: kubeletRoot.toContainerPath(target),
+        stagingTargetPath: staging === "" ? "" : kubeletRoot.toContainerPath(staging),
         capacityRange: { requiredBytes },
         volumeCapability: await volumeCapabilityOf(driver, volume, request.pod),
         secrets: toEntries(await readSecret(client, volume.expandSecret)),
@@ -183,7 +186,7 @@ export class CsiStorage implements StoragePlugin {
   /** Waits until the volume is attached, and returns its publish context. */
   async #waitForAttachment(request: VolumeRequest, volume: CsiVolume, driverSpec: DriverSpec): Promise<StringMap> {
     if (!isAttachable(volume, driverSpec)) return {};
-    return this.#options.attachments.wait(volume, request.volume.name, request.signal);
+    return this.#options.attachments.waitUntilAttached(volume, request.volume.name, request.signal);
   }
 
   /** Returns the volume's driver. If it is not registered, throws the same error message as the Kubernetes kubelet. */
@@ -207,12 +210,12 @@ export class CsiStorage implements StoragePlugin {
   }
 
   async #stage(driver: CsiDriver, { request, volume, publishContext }: MountContext, path: string): Promise<void> {
-    const { client, files, directory } = this.#options;
+    const { client, files, kubeletRoot } = this.#options;
     await files.makeDirectory(path, directoryMode);
     await driver.stage({
       volumeId: volume.handle,
       publishContext: toEntries(publishContext),
-      stagingTargetPath: directory.toContainerPath(path),
+      stagingTargetPath: kubeletRoot.toContainerPath(path),
       volumeCapability: await volumeCapabilityOf(driver, volume, request.pod),
       secrets: toEntries(await readSecret(client, volume.stageSecret)),
       volumeContext: toEntries(volume.attributes),
@@ -220,16 +223,16 @@ export class CsiStorage implements StoragePlugin {
   }
 
   async #publish(driver: CsiDriver, mountContext: MountContext, staging: string, target: string): Promise<void> {
-    const { client, files, directory } = this.#options;
+    const { client, files, kubeletRoot } = this.#options;
     const { request, volume, driverSpec, publishContext } = mountContext;
     // The driver creates the target itself: a directory, or a file for a block device.
     await files.makeDirectory(target.slice(0, target.lastIndexOf("/")), directoryMode);
-    const { context, secrets } = await podContext(client, request.pod, volume, driverSpec);
+    const { context, secrets } = await podVolumeContext(client, request.pod, volume, driverSpec);
     await driver.publish({
       volumeId: volume.handle,
       publishContext: toEntries(publishContext),
-      stagingTargetPath: staging === "" ? "" : directory.toContainerPath(staging),
-      targetPath: directory.toContainerPath(target),
+      stagingTargetPath: staging === "" ? "" : kubeletRoot.toContainerPath(staging),
+      targetPath: kubeletRoot.toContainerPath(target),
       volumeCapability: await volumeCapabilityOf(driver, volume, request.pod),
       readonly: request.readOnly,
       secrets: toEntries({ ...(await readSecret(client, volume.publishSecret)), ...secrets }),
@@ -253,7 +256,7 @@ export class CsiStorage implements StoragePlugin {
   }
 
   async #release(pod: PodLocation, data: VolumeData): Promise<void> {
-    const { files, directory, attachments, dataFiles } = this.#options;
+    const { files, kubeletRoot, attachments, dataFiles } = this.#options;
     const { driverName, volumeHandle: handle, stagingPath: staging, targetPath: target } = data;
     const otherUsers = await this.#otherUsersOf(pod, data);
     const isLastUser = staging !== undefined && !otherUsers.some((other) => other.stagingPath === staging);
@@ -269,18 +272,18 @@ export class CsiStorage implements StoragePlugin {
       );
     if (target !== undefined) {
       this.#volumes.delete(target);
-      await ignoreNotFound(driver?.unpublish(handle, directory.toContainerPath(target)));
+      await ignoreNotFound(driver?.unpublish(handle, kubeletRoot.toContainerPath(target)));
       await files.unmount(target);
-      if (target.startsWith(directory.plugins)) await this.#removeParentIfEmpty(target);
+      if (target.startsWith(kubeletRoot.pluginsDir)) await this.#removeParentIfEmpty(target);
     }
     if (isLastUser) {
-      await ignoreNotFound(driver?.unstage(handle, directory.toContainerPath(staging)));
+      await ignoreNotFound(driver?.unstage(handle, kubeletRoot.toContainerPath(staging)));
       await files.unmount(staging);
       await this.#removeParentIfEmpty(staging);
     }
     if (data.isAttachable && !otherUsers.some(({ isAttachable }) => isAttachable))
       await attachments.release({ driver: driverName, handle });
-    await dataFiles.remove(pod.root, data);
+    await dataFiles.remove(pod.podDirectory, data);
   }
 
   /** Removes the parent directory of `path`, unless other pods still have entries in it. */
@@ -290,9 +293,11 @@ export class CsiStorage implements StoragePlugin {
 
   /** Returns the volume data of the other pods on this node that use the same volume. */
   async #otherUsersOf(pod: PodLocation, { driverName, volumeHandle }: VolumeData): Promise<VolumeData[]> {
-    const all = await this.#options.dataFiles.listAll(this.#options.directory.pods);
-    return all.flatMap(({ root, data }) =>
-      root !== pod.root && data.driverName === driverName && data.volumeHandle === volumeHandle ? [data] : [],
+    const all = await this.#options.dataFiles.listAll(this.#options.kubeletRoot.podsDir);
+    return all.flatMap(({ podDirectory, data }) =>
+      podDirectory !== pod.podDirectory && data.driverName === driverName && data.volumeHandle === volumeHandle
+        ? [data]
+        : [],
     );
   }
 }

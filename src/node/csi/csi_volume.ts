@@ -101,16 +101,20 @@ export function kubeletAppliesFsGroup(
 }
 
 /** The path at which a volume is staged. All pods on the node share it. */
-export function stagingPath(directory: KubeletRoot, { driver, handle, name, isBlock }: CsiVolume): string {
-  const base = `${directory.plugins}/kubernetes.io/csi`;
+export function stagingPath(kubeletRoot: KubeletRoot, { driver, handle, name, isBlock }: CsiVolume): string {
+  const base = `${kubeletRoot.pluginsDir}/kubernetes.io/csi`;
   return isBlock
     ? `${base}/volumeDevices/staging/${name}`
     : `${base}/${driver}/${stagingDirectory(handle)}/globalmount`;
 }
 
 /** The path at which a volume is published for one pod. */
-export function targetPath(directory: KubeletRoot, { name, isBlock }: CsiVolume, pod: { uid: string; root: string }) {
+export function targetPath(
+  kubeletRoot: KubeletRoot,
+  { name, isBlock }: CsiVolume,
+  pod: { uid: string; podDirectory: string },
+) {
   return isBlock
-    ? `${directory.plugins}/kubernetes.io/csi/volumeDevices/publish/${name}/${pod.uid}`
-    : `${pod.root}/volumes/kubernetes.io~csi/${name}/mount`;
+    ? `${kubeletRoot.pluginsDir}/kubernetes.io/csi/volumeDevices/publish/${name}/${pod.uid}`
+    : `${pod.podDirectory}/volumes/kubernetes.io~csi/${name}/mount`;
 }

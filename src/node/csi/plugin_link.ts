@@ -12,9 +12,9 @@ export interface PluginSocket {
 
 export interface PluginLink {
   /** Lists the sockets in the directory, recursively. */
-  sockets(directory: string): Promise<readonly PluginSocket[]>;
-  /** Calls `changed` when the directory's contents may have changed. Returns a function that stops the watch. */
-  watch(directory: string, changed: () => void): () => void;
+  listSockets(directory: string): Promise<readonly PluginSocket[]>;
+  /** Calls `onChange` when the directory's contents may have changed. Returns a function that stops the watch. */
+  watch(directory: string, onChange: () => void): () => void;
   /** Returns a channel that connects on its first call. The caller must close it. */
   connect(socket: string): GrpcChannel;
   /** Serves gRPC on a socket, which must not exist yet. `close` never throws. */

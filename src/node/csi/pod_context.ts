@@ -21,7 +21,7 @@ export async function readSecret(client: Client, name: SecretName | undefined): 
 }
 
 /** Builds the volume context and secrets that the driver requests in its CSIDriver object. */
-export async function podContext(
+export async function podVolumeContext(
   client: Client,
   pod: Observed<Pod>,
   { driver, isInline }: CsiVolume,

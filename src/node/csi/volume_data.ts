@@ -57,10 +57,14 @@ export class VolumeDataFiles {
     return volumes;
   }
 
-  /** Lists the volumes of all pods. In the result, `root` is the pod's directory. */
-  async listAll(podsDirectory: string): Promise<{ readonly root: string; readonly data: VolumeData }[]> {
-    const roots = (await this.#files.list(podsDirectory)).map((uid) => `${podsDirectory}/${uid}`);
-    const found = await Promise.all(roots.map(async (root) => (await this.list(root)).map((data) => ({ root, data }))));
+  /** Lists the volumes of all pods. In the result, `podDirectory` is the pod's directory. */
+  async listAll(podsDirectory: string): Promise<{ readonly podDirectory: string; readonly data: VolumeData }[]> {
+    const podDirectories = (await this.#files.list(podsDirectory)).map((uid) => `${podsDirectory}/${uid}`);
+    const found = await Promise.all(
+      podDirectories.map(async (podDirectory) =>
+        (await this.list(podDirectory)).map((data) => ({ podDirectory, data })),
+      ),
+    );
     return found.flat();
   }
 

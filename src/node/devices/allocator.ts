@@ -20,12 +20,12 @@ export class DevicesPending extends Error {
 export interface AllocatorOptions {
   readonly plugins: DevicePlugins;
   readonly checkpoint: Checkpoint;
-  readonly directory: KubeletRoot;
+  readonly kubeletRoot: KubeletRoot;
   readonly bootId: string;
   /** True unless the pod has terminated or was deleted. An inactive pod is about to release its devices. */
-  isActive(podUid: string): boolean;
+  isPodActive(podUid: string): boolean;
   /** True shortly after the kubelet starts, when plugins may not have registered again yet. */
-  isStarting(): boolean;
+  isKubeletStarting(): boolean;
 }
 
 const callTimeoutMs = 30_000;
@@ -41,14 +41,17 @@ export class Allocator {
   /** Returns the container's existing assignment if it is still valid. Otherwise, allocates new devices. */
   async assign(pod: Observed<Pod>, container: string, resource: string, count: number): Promise<Assignment> {
     const podUid = pod.metadata.uid;
-    const isSame = (one: Assignment) =>
+    const isForThisContainer = (one: Assignment) =>
       one.podUid === podUid && one.container === container && one.resource === resource;
-    const existing = this.#options.checkpoint.state.assignments.find(isSame);
+    const existing = this.#options.checkpoint.state.assignments.find(isForThisContainer);
     if (existing !== undefined && this.#isValid(existing)) return existing;
     return this.#mutex.run(resource, async () => {
       const assignment = await this.#allocate(pod, container, resource, count);
       await this.#options.checkpoint
-        .add((state) => ({ ...state, assignments: [...state.assignments.filter((one) => !isSame(one)), assignment] }))
+        .writeThenApply((state) => ({
+          ...state,
+          assignments: [...state.assignments.filter((one) => !isForThisContainer(one)), assignment],
+        }))
         .catch((cause: unknown) => {
           throw new DevicesPending(`cannot assign ${resource}`, { cause });
         });
@@ -73,9 +76,9 @@ export class Allocator {
   }
 
   async #allocate(pod: Observed<Pod>, container: string, resource: string, count: number): Promise<Assignment> {
-    const { plugins, directory, bootId, isStarting } = this.#options;
+    const { plugins, kubeletRoot, bootId, isKubeletStarting } = this.#options;
     const plugin = plugins.find(resource);
-    if (plugin?.state !== "connected" && isStarting())
+    if (plugin?.state !== "connected" && isKubeletStarting())
       throw new DevicesPending(`the device plugin for ${resource} has not registered yet`);
     if (plugin === undefined || healthyDevices(plugin).length === 0)
       throw new Error(`no healthy devices present; cannot allocate unhealthy devices ${resource}`);
@@ -100,8 +103,8 @@ export class Allocator {
       bootId,
       preStartRequired: plugin.preStartRequired,
       env: response.envs.map(({ key, value }) => ({ name: key, value })),
-      mounts: response.mounts.map((mount) => ({ ...mount, hostPath: directory.toHostPath(mount.hostPath) })),
-      devices: response.devices.map((device) => ({ ...device, hostPath: directory.toHostPath(device.hostPath) })),
+      mounts: response.mounts.map((mount) => ({ ...mount, hostPath: kubeletRoot.toHostPath(mount.hostPath) })),
+      devices: response.devices.map((device) => ({ ...device, hostPath: kubeletRoot.toHostPath(device.hostPath) })),
       cdiDevices: [
         ...response.cdiDevices.map(({ name }) => name),
         ...cdiAnnotations.flatMap((one) => one.value.split(",")),
@@ -111,7 +114,7 @@ export class Allocator {
 
   /** Returns the devices that the container may be given. Throws if there are fewer than `count`. */
   #candidates(pod: Observed<Pod>, container: string, resource: string, plugin: DevicePlugin, count: number) {
-    const { checkpoint, isActive } = this.#options;
+    const { checkpoint, isPodActive } = this.#options;
     const healthy = healthyDevices(plugin).map(({ id }) => id);
     const candidatesWith = (assignments: readonly Assignment[]) =>
       candidatesFor({ uid: pod.metadata.uid, spec: pod.spec }, container, healthy, assignments);
@@ -119,7 +122,7 @@ export class Allocator {
     const current = candidatesWith(assignments);
     const needed = count - current.reusable.length;
     if (current.free.length >= needed) return current;
-    if (candidatesWith(assignments.filter(({ podUid }) => isActive(podUid))).free.length >= needed)
+    if (candidatesWith(assignments.filter(({ podUid }) => isPodActive(podUid))).free.length >= needed)
       throw new DevicesPending(`a terminating pod still holds ${resource}`);
     throw new Error(
       `requested number of devices unavailable for ${resource}. Requested: ${needed}, Available: ${current.free.length}`,

@@ -39,7 +39,7 @@ export class Checkpoint {
   readonly #path: string;
   readonly #log: Log;
   #state: DeviceState = { resources: [], assignments: [] };
-  #writing: Promise<unknown> = Promise.resolve();
+  #lastWrite: Promise<unknown> = Promise.resolve();
 
   constructor(files: PodFiles, path: string, log: Log) {
     this.#files = files;
@@ -66,8 +66,8 @@ export class Checkpoint {
   }
 
   /** Writes a change to disk, then applies it in memory. If the write fails, throws and changes nothing. */
-  add(change: (state: DeviceState) => DeviceState): Promise<void> {
-    return this.#serialize(async () => {
+  writeThenApply(change: (state: DeviceState) => DeviceState): Promise<void> {
+    return this.#enqueue(async () => {
       const state = change(this.#state);
       await this.#write(state);
       this.#state = state;
@@ -78,16 +78,16 @@ export class Checkpoint {
    * Applies a removal in memory, then writes it to disk. A failed write is only logged, because a stale entry is
    * removed again at the next start.
    */
-  remove(change: (state: DeviceState) => DeviceState): Promise<void> {
-    return this.#serialize(async () => {
+  applyThenWrite(change: (state: DeviceState) => DeviceState): Promise<void> {
+    return this.#enqueue(async () => {
       this.#state = change(this.#state);
       await this.#write(this.#state).catch((error: unknown) => this.#log.warn(describeError(error)));
     });
   }
 
-  #serialize(task: () => Promise<void>): Promise<void> {
-    const done = this.#writing.then(task);
-    this.#writing = done.catch(() => undefined);
+  #enqueue(task: () => Promise<void>): Promise<void> {
+    const done = this.#lastWrite.then(task);
+    this.#lastWrite = done.catch(() => undefined);
     return done;
   }
 

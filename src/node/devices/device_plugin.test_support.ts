@@ -17,7 +17,7 @@ export class TestPlugin {
   readonly #streams = new Set<ServerStream>();
 
   /** Sets the health of each device, by device ID, and sends the new device list to the kubelet. */
-  list(health: Readonly<Record<string, string>>): void {
+  setDeviceHealth(health: Readonly<Record<string, string>>): void {
     this.#health = health;
     const devices = Object.entries(health).map(([id, state]) => ({ id, health: state }));
     for (const stream of this.#streams) stream.send(devicePlugin.listAndWatch.response.encode({ devices }));
@@ -34,7 +34,11 @@ export class TestPlugin {
     const unary = (handle: UnaryMethod["handle"]): UnaryMethod => ({ kind: "unary", handle });
     const watch: StreamMethod["open"] = (stream) => {
       this.#streams.add(stream);
-      return { message: () => this.list(this.#health), halfClosed() {}, cancelled: () => this.#streams.delete(stream) };
+      return {
+        message: () => this.setDeviceHealth(this.#health),
+        halfClosed() {},
+        cancelled: () => this.#streams.delete(stream),
+      };
     };
     const handlePreferredAllocation = (bytes: Uint8Array) => {
       const { available = [], size = 0 } = getPreferredAllocation.request.decode(bytes).containers[0] ?? {};

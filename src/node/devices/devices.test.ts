@@ -106,12 +106,12 @@ test("the plugin's preference is honoured, and PreStartContainer is called befor
 
 test("an unhealthy device is not assigned, and an unplugged device is replaced at the next restart", async () => {
   const node = await startNodeWithPlugin();
-  node.plugin.list({ a: "Unhealthy", b: "Healthy" });
+  node.plugin.setDeviceHealth({ a: "Unhealthy", b: "Healthy" });
   await node.waitForCounts("2/1");
   await node.run("one", 1);
   expect(node.devicesOf("one")).toBe("b");
   expect(node.events("boat").join()).toContain("reports unhealthy devices: a");
-  node.plugin.list({ c: "Healthy" });
+  node.plugin.setDeviceHealth({ c: "Healthy" });
   await node.waitForCounts("1/1");
   await node.restart("one");
   expect(node.devicesOf("one")).toBe("c");
@@ -140,7 +140,7 @@ test("assignments survive a restart, and a new pod waits for the plugin to regis
   node.start();
   await node.createPod("two", { containers: [{ ...web, name: "two", ...widgets(1) }] });
   await node.until(() => node.events("two").join().includes("has not registered yet"), "the event");
-  expect((await node.plugins.sockets(directory)).map(({ path }) => path)).toEqual([`${directory}/kubelet.sock`]);
+  expect((await node.plugins.listSockets(directory)).map(({ path }) => path)).toEqual([`${directory}/kubelet.sock`]);
   await node.register();
   await node.until(() => node.isReady("two"), "the new pod");
   expect(node.plugin.calls).toEqual(["Allocate a", "Allocate b"]);

@@ -27,13 +27,13 @@ export interface NodeDevicesOptions {
   readonly log: Log;
   readonly nodeName: string;
   readonly hostInfo: HostInfo;
-  readonly directory: KubeletRoot;
+  readonly kubeletRoot: KubeletRoot;
   readonly files: PodFiles;
   readonly plugins: PluginLink;
   /** This node's pods that are not deleted. */
   pods(): readonly Observed<Pod>[];
   /** Called when the node's capacity may have changed. */
-  changed(): void;
+  onCapacityChanged(): void;
 }
 
 export class NodeDevices {
@@ -47,21 +47,21 @@ export class NodeDevices {
   readonly #startedAtMs: number;
 
   constructor(options: NodeDevicesOptions) {
-    const { clock, directory, files, hostInfo } = options;
+    const { clock, kubeletRoot, files, hostInfo } = options;
     this.#options = options;
     this.#log = options.log.with({ area: "devices" });
     this.#startedAtMs = clock.monotonicMs();
-    const checkpoint = new Checkpoint(files, `${directory.path}/devices.json`, this.#log);
+    const checkpoint = new Checkpoint(files, `${kubeletRoot.path}/devices.json`, this.#log);
     this.#checkpoint = checkpoint;
     this.loaded = checkpoint.load();
-    this.#plugins = new DevicePlugins({ ...options, checkpoint, report: (...event) => this.#report(...event) });
+    this.#plugins = new DevicePlugins({ ...options, checkpoint, recordEvent: (...event) => this.#report(...event) });
     this.#allocator = new Allocator({
       plugins: this.#plugins,
       checkpoint,
-      directory,
+      kubeletRoot,
       bootId: hostInfo.bootId,
-      isActive: (uid) => this.#activePods().some(({ metadata }) => metadata.uid === uid),
-      isStarting: () => this.#isStarting(),
+      isPodActive: (uid) => this.#activePods().some(({ metadata }) => metadata.uid === uid),
+      isKubeletStarting: () => this.#isKubeletStarting(),
     });
   }
 
@@ -70,12 +70,12 @@ export class NodeDevices {
    * Never throws.
    */
   async run(stopped: Promise<void>): Promise<void> {
-    const { directory } = this.#options;
+    const { kubeletRoot } = this.#options;
     await this.loaded;
     const sources = { checkpoint: this.#checkpoint, plugins: this.#plugins, activePods: () => this.#activePods() };
     const servers = await Promise.all([
-      this.#listen(directory.devicePlugins, this.#registrationMethods()),
-      this.#listen(directory.podResources, podResourcesMethods(sources)),
+      this.#listen(kubeletRoot.devicePluginsDir, this.#registrationMethods()),
+      this.#listen(kubeletRoot.podResourcesDir, podResourcesMethods(sources)),
     ]);
     await stopped;
     this.#plugins.close();
@@ -96,13 +96,16 @@ export class NodeDevices {
   /** The device counts for the Node's status. `capacity` is the Node's current capacity. */
   async counts(capacity: Readonly<Record<string, string>>): Promise<DeviceCounts> {
     await this.loaded;
-    const isGone = (name: string) =>
-      !this.#isStarting() &&
+    const isObsoleteResource = (name: string) =>
+      !this.#isKubeletStarting() &&
       this.#plugins.find(name) === undefined &&
       (capacity[name] ?? "0") === "0" &&
       !this.#checkpoint.state.assignments.some(({ resource }) => resource === name);
-    if (this.resources.some(isGone))
-      await this.#checkpoint.remove((state) => ({ ...state, resources: state.resources.filter((it) => !isGone(it)) }));
+    if (this.resources.some(isObsoleteResource))
+      await this.#checkpoint.applyThenWrite((state) => ({
+        ...state,
+        resources: state.resources.filter((it) => !isObsoleteResource(it)),
+      }));
     return new Map(
       this.resources.map((name) => {
         const plugin = this.#plugins.find(name);
@@ -145,14 +148,14 @@ export class NodeDevices {
   /** Frees the devices of the matching pods, whose containers must have stopped. Never throws. */
   async release(matches: (podUid: string) => boolean): Promise<void> {
     if (!this.#checkpoint.state.assignments.some(({ podUid }) => matches(podUid))) return;
-    await this.#checkpoint.remove((state) => ({
+    await this.#checkpoint.applyThenWrite((state) => ({
       ...state,
       assignments: state.assignments.filter(({ podUid }) => !matches(podUid)),
     }));
   }
 
   /** Whether the kubelet has only just started, so that plugins may not have registered again yet. */
-  #isStarting(): boolean {
+  #isKubeletStarting(): boolean {
     return this.#options.clock.monotonicMs() - this.#startedAtMs < disconnectedGraceMs;
   }
 
@@ -166,7 +169,7 @@ export class NodeDevices {
         const { version, endpoint, resourceName } = register.request.decode(bytes);
         if (endpoint === "" || endpoint.split("/").includes(".."))
           throw new Error(`the endpoint "${endpoint}" is invalid: it must name a socket beside kubelet.sock`);
-        await this.register(resourceName, `${this.#options.directory.devicePlugins}/${endpoint}`, [version]);
+        await this.register(resourceName, `${this.#options.kubeletRoot.devicePluginsDir}/${endpoint}`, [version]);
       } catch (error) {
         throw new GrpcError(grpcCodes.unknown, describeError(error));
       }
@@ -183,7 +186,7 @@ export class NodeDevices {
     const { plugins } = this.#options;
     const socket = `${directory}/kubelet.sock`;
     try {
-      for (const { path } of await plugins.sockets(directory)) await plugins.unlink(path);
+      for (const { path } of await plugins.listSockets(directory)) await plugins.unlink(path);
       return await plugins.listen(socket, methods);
     } catch (error) {
       this.#log.warn("cannot listen on a socket; device plugins and their monitoring may not work until a restart", {

@@ -21,7 +21,7 @@ export interface DevicePlugin {
   /** The last list that the plugin sent. */
   devices: readonly Device[];
   state: "registered" | "connected" | "disconnected";
-  readonly stop: AbortController;
+  readonly abortController: AbortController;
 }
 
 export interface DevicePluginsOptions {
@@ -29,8 +29,8 @@ export interface DevicePluginsOptions {
   readonly clock: Clock;
   readonly checkpoint: Checkpoint;
   /** Called when the node's capacity may have changed. */
-  changed(): void;
-  report(type: "Normal" | "Warning", reason: string, message: string): void;
+  onCapacityChanged(): void;
+  recordEvent(type: "Normal" | "Warning", reason: string, message: string): void;
 }
 
 /** How long to retry connecting to a plugin, because it may register shortly before it starts listening. */
@@ -68,14 +68,14 @@ export class DevicePlugins {
       await this.#connect(resource, socket);
     } catch (error) {
       const message = `Cannot register the device plugin for ${resource}: ${describeError(error)}`;
-      this.#options.report("Warning", "DevicePluginRejected", message);
+      this.#options.recordEvent("Warning", "DevicePluginRejected", message);
       throw error;
     }
   }
 
   close(): void {
     this.#isClosed = true;
-    for (const { stop } of this.#byResource.values()) stop.abort();
+    for (const { abortController } of this.#byResource.values()) abortController.abort();
   }
 
   async #connect(resource: string, socket: string): Promise<void> {
@@ -86,13 +86,22 @@ export class DevicePlugins {
       // Record the resource before the Node advertises it. Otherwise a restarted kubelet could treat it as an extended
       // resource that needs no plugin.
       if (!checkpoint.state.resources.includes(resource))
-        await checkpoint.add((state) => ({ ...state, resources: [...new Set([...state.resources, resource])] }));
+        await checkpoint.writeThenApply((state) => ({
+          ...state,
+          resources: [...new Set([...state.resources, resource])],
+        }));
       if (this.#isClosed) throw new Error("the kubelet is shutting down");
-      const stop = new AbortController();
-      stop.signal.addEventListener("abort", () => channel.close());
+      const abortController = new AbortController();
+      abortController.signal.addEventListener("abort", () => channel.close());
       const previous = this.#byResource.get(resource);
-      previous?.stop.abort();
-      const plugin: DevicePlugin = { ...options, channel, stop, state: "registered", devices: previous?.devices ?? [] };
+      previous?.abortController.abort();
+      const plugin: DevicePlugin = {
+        ...options,
+        channel,
+        abortController,
+        state: "registered",
+        devices: previous?.devices ?? [],
+      };
       this.#byResource.set(resource, plugin);
       void this.#watchWithRetries(resource, plugin);
     } catch (error) {
@@ -117,8 +126,8 @@ export class DevicePlugins {
 
   /** Watches the plugin's devices, and reconnects until `disconnectedGraceMs` has passed. Never throws. */
   async #watchWithRetries(resource: string, plugin: DevicePlugin): Promise<void> {
-    const { clock, changed, report } = this.#options;
-    const { signal } = plugin.stop;
+    const { clock, onCapacityChanged, recordEvent } = this.#options;
+    const { signal } = plugin.abortController;
     let disconnectedAtMs = 0;
     do {
       const cause = await this.#watch(resource, plugin);
@@ -129,15 +138,15 @@ export class DevicePlugins {
         const message =
           `The device plugin for ${resource} disconnected (${cause}). Running containers keep their devices, but no ` +
           "new pod can get one. Check the plugin's pod and its logs";
-        report("Warning", "DevicePluginDisconnected", message);
-        changed();
+        recordEvent("Warning", "DevicePluginDisconnected", message);
+        onCapacityChanged();
       }
       await sleep(clock, reconnectMs, signal);
       if (signal.aborted) return;
     } while (clock.monotonicMs() - disconnectedAtMs < disconnectedGraceMs);
-    plugin.stop.abort();
+    plugin.abortController.abort();
     this.#byResource.delete(resource);
-    changed();
+    onCapacityChanged();
   }
 
   /** Runs one ListAndWatch stream. When the stream ends, returns the reason. */
@@ -165,7 +174,7 @@ export class DevicePlugins {
   }
 
   #update(resource: string, plugin: DevicePlugin, devices: readonly Device[]): void {
-    const { changed, report } = this.#options;
+    const { onCapacityChanged, recordEvent } = this.#options;
     const unhealthyIds = (list: readonly Device[]) => list.filter((one) => !one.isHealthy).map(({ id }) => id);
     const [unhealthyBefore, unhealthyNow] = [new Set(unhealthyIds(plugin.devices)), unhealthyIds(devices)];
     const newlyUnhealthy = unhealthyNow.filter((id) => !unhealthyBefore.has(id));
@@ -173,12 +182,17 @@ export class DevicePlugins {
     const hasSameCounts = devices.length === plugin.devices.length && unhealthyNow.length === unhealthyBefore.size;
     plugin.devices = devices;
     plugin.state = "connected";
-    if (isNewlyConnected) report("Normal", "DevicePluginRegistered", `The device plugin for ${resource} is registered`);
+    if (isNewlyConnected)
+      recordEvent("Normal", "DevicePluginRegistered", `The device plugin for ${resource} is registered`);
     if (newlyUnhealthy.length > 0) {
       const names = `${newlyUnhealthy.slice(0, 10).join(", ")}${newlyUnhealthy.length > 10 ? ", ..." : ""}`;
-      report("Warning", "DeviceUnhealthy", `The device plugin for ${resource} reports unhealthy devices: ${names}`);
+      recordEvent(
+        "Warning",
+        "DeviceUnhealthy",
+        `The device plugin for ${resource} reports unhealthy devices: ${names}`,
+      );
     }
-    if (isNewlyConnected || !hasSameCounts) changed();
+    if (isNewlyConnected || !hasSameCounts) onCapacityChanged();
   }
 }
 

@@ -1,5 +1,5 @@
 /** Linux capabilities (capabilities(7)) in bit order, limited to those that Docker 20.10 and later support. */
-const names =
+const capabilityNames =
   "CHOWN DAC_OVERRIDE DAC_READ_SEARCH FOWNER FSETID KILL SETGID SETUID SETPCAP LINUX_IMMUTABLE NET_BIND_SERVICE NET_BROADCAST NET_ADMIN " +
   "NET_RAW IPC_LOCK IPC_OWNER SYS_MODULE SYS_RAWIO SYS_CHROOT SYS_PTRACE SYS_PACCT SYS_ADMIN SYS_BOOT SYS_NICE SYS_RESOURCE SYS_TIME " +
   "SYS_TTY_CONFIG MKNOD LEASE AUDIT_WRITE AUDIT_CONTROL SETFCAP MAC_OVERRIDE MAC_ADMIN SYSLOG WAKE_ALARM BLOCK_SUSPEND AUDIT_READ";
@@ -7,5 +7,5 @@ const names =
 /** The capabilities that are missing from a process's effective set, given the text of its /proc/PID/status. */
 export function capabilitiesMissing(status: string): string[] {
   const effective = BigInt(`0x${/^CapEff:\s*([0-9a-f]+)/m.exec(status)?.[1] ?? "0"}`);
-  return names.split(" ").filter((_, bit) => (effective & (1n << BigInt(bit))) === 0n);
+  return capabilityNames.split(" ").filter((_, bit) => (effective & (1n << BigInt(bit))) === 0n);
 }

@@ -88,24 +88,24 @@ function assemble(listing: string): number[] {
     .map((byte) => Number.parseInt(byte, 16));
 }
 
-const machines: Readonly<Record<string, { readonly elfMachine: number; readonly listing: string }>> = {
+const targetsByArchitecture: Readonly<Record<string, { readonly elfMachine: number; readonly listing: string }>> = {
   amd64: { elfMachine: 62, listing: x86 },
   arm64: { elfMachine: 183, listing: arm64 },
 };
 
 /** Builds the pause binary as a static ELF file: header, one loadable segment, code. */
 export function pauseProgram(architecture: string): Uint8Array {
-  const machine = machines[architecture];
-  if (machine === undefined)
+  const target = targetsByArchitecture[architecture];
+  if (target === undefined)
     throw new Error(`Cannot build the pause image for ${architecture}: only amd64 and arm64 are supported`);
-  const code = assemble(machine.listing);
+  const code = assemble(target.listing);
   const headerSize = 64 + 56;
   const base = 0x400000n;
   const file = new Uint8Array(headerSize + code.length);
   const view = new DataView(file.buffer);
   file.set([0x7f, 0x45, 0x4c, 0x46, 2, 1, 1, 0]);
   view.setUint16(16, 2, true); // ET_EXEC
-  view.setUint16(18, machine.elfMachine, true);
+  view.setUint16(18, target.elfMachine, true);
   view.setUint32(20, 1, true);
   view.setBigUint64(24, base + BigInt(headerSize), true); // entry
   view.setBigUint64(32, 64n, true); // program headers

@@ -24,7 +24,7 @@ function identityLabels(pod: PodIdentity, container: string, clusterUid: string)
 }
 
 /** Host properties that restrict what a request to Docker may contain. */
-export interface DockerLimits {
+export interface HostRestrictions {
   /**
    * The lowest usable oom_score_adj. Without CAP_SYS_RESOURCE, a container fails to start if its score is lower than
    * the Docker daemon's.
@@ -53,7 +53,7 @@ const ipv6OnLoopbackOnly = { "net.ipv6.conf.default.disable_ipv6": "1", "net.ipv
 export function sandboxBody(
   config: SandboxConfig,
   clusterUid: string,
-  limits: DockerLimits,
+  hostRestrictions: HostRestrictions,
   cgroupParent?: string,
 ): Record<string, unknown> {
   return {
@@ -83,10 +83,13 @@ export function sandboxBody(
       SecurityOpt: ["no-new-privileges", "seccomp=unconfined"],
       CapDrop: ["ALL"],
       // The sandbox holds the pod's namespaces, so the OOM killer must pick it last.
-      OomScoreAdj: Math.max(-998, limits.lowestOomScore),
+      OomScoreAdj: Math.max(-998, hostRestrictions.lowestOomScore),
       CpuShares: 2,
       ...(cgroupParent === undefined ? {} : { CgroupParent: cgroupParent }),
-      Sysctls: { ...(config.network === "pod" && limits.hasIpv6 ? ipv6OnLoopbackOnly : {}), ...config.sysctls },
+      Sysctls: {
+        ...(config.network === "pod" && hostRestrictions.hasIpv6 ? ipv6OnLoopbackOnly : {}),
+        ...config.sysctls,
+      },
     },
   };
 }
@@ -157,16 +160,17 @@ function securityOptions(security: ContainerSecurity, seccomp: string | undefine
  * VMs, `Privileged: true` would make the start fail, so the available privileges are granted individually.
  */
 function privilegedHostConfig(
-  limits: DockerLimits,
+  hostRestrictions: HostRestrictions,
   { devices = [], security }: ContainerConfig,
 ): Record<string, unknown> {
-  if (limits.missingCapabilities.length === 0) return { Privileged: true };
+  if (hostRestrictions.missingCapabilities.length === 0) return { Privileged: true };
   return {
     CapAdd: ["ALL"],
-    CapDrop: limits.detectsMissingCapabilities ? [] : limits.missingCapabilities,
-    Devices: [...(limits.devices ?? []).map((path) => ({ hostPath: path, containerPath: path })), ...devices].map(
-      deviceBody,
-    ),
+    CapDrop: hostRestrictions.detectsMissingCapabilities ? [] : hostRestrictions.missingCapabilities,
+    Devices: [
+      ...(hostRestrictions.devices ?? []).map((path) => ({ hostPath: path, containerPath: path })),
+      ...devices,
+    ].map(deviceBody),
     DeviceCgroupRules: ["a *:* rwm"],
     MaskedPaths: [],
     ReadonlyPaths: [],
@@ -188,7 +192,7 @@ export function containerBody(
   namespaces: SandboxNamespaces,
   config: ContainerConfig,
   clusterUid: string,
-  limits: DockerLimits,
+  hostRestrictions: HostRestrictions,
   seccomp: string | undefined,
 ): Record<string, unknown> {
   const { resources, security } = config;
@@ -247,7 +251,7 @@ export function containerBody(
       ...(config.init ? { Init: true } : {}),
       ...limitsBody(resources),
       ...(namespaces.cgroupParent === undefined ? {} : { CgroupParent: namespaces.cgroupParent }),
-      OomScoreAdj: Math.max(resources.oomScoreAdjust, limits.lowestOomScore),
+      OomScoreAdj: Math.max(resources.oomScoreAdjust, hostRestrictions.lowestOomScore),
       ReadonlyRootfs: security.readOnlyRootFilesystem,
       CapAdd: security.addCapabilities,
       CapDrop: security.dropCapabilities,
@@ -255,7 +259,7 @@ export function containerBody(
       SecurityOpt: securityOptions(security, seccomp),
       // Privileged containers use the host's cgroup namespace, as with containerd, because node agents need it.
       // Docker's default on cgroup v2 is a private namespace.
-      ...(security.privileged ? { CgroupnsMode: "host", ...privilegedHostConfig(limits, config) } : {}),
+      ...(security.privileged ? { CgroupnsMode: "host", ...privilegedHostConfig(hostRestrictions, config) } : {}),
     },
   };
 }

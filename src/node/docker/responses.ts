@@ -213,8 +213,8 @@ export function listedImage({ Id, RepoTags, Size }: z.infer<typeof ImageSummarie
   return { id: Id, tags: tagsOf(RepoTags), sizeBytes: Size, user: "" };
 }
 
-export function observedImage(inspected: z.infer<typeof InspectedImage>, reportsOrigins: boolean): ObservedImage {
-  const [content, sources] = [contentDigestOf(inspected), sourcesOf(inspected, reportsOrigins)];
+export function observedImage(inspected: z.infer<typeof InspectedImage>, reportsImageSources: boolean): ObservedImage {
+  const [content, sources] = [contentDigestOf(inspected), sourcesOf(inspected, reportsImageSources)];
   const exposedPorts = Object.keys(inspected.Config?.ExposedPorts ?? {})
     .filter((port) => /^\d+(\/tcp)?$/i.test(port))
     .map((port) => Number.parseInt(port, 10))

@@ -10,7 +10,7 @@ import type { SandboxConfig } from "../container/runtime.ts";
  * The number of shared shims. If a shim crashes, its containers die too, so using eight shims limits the damage to
  * about an eighth of the pods.
  */
-export const sharedShims = 8;
+export const sharedShimCount = 8;
 
 /** FNV-1a, with the high bits folded in because only the low ones are used. */
 function hashOf(text: string): number {
@@ -25,7 +25,7 @@ function hashOf(text: string): number {
  * (mounts can hang) or its own cgroup (which can be frozen).
  */
 export function sharedShimOf({ pod, hasStorage, limits }: Pick<SandboxConfig, "pod" | "hasStorage" | "limits">) {
-  return hasStorage || limits !== undefined ? undefined : `shared${hashOf(pod.uid) % sharedShims}`;
+  return hasStorage || limits !== undefined ? undefined : `shared${hashOf(pod.uid) % sharedShimCount}`;
 }
 
 /**

@@ -10,13 +10,13 @@ export async function* demultiplex(source: AsyncIterable<Uint8Array>): AsyncGene
   let payloadLeft = 0;
   let stream: LogChunk["stream"] = "stdout";
   for await (const chunk of source) {
-    let at = 0;
-    while (at < chunk.length) {
+    let offset = 0;
+    while (offset < chunk.length) {
       if (payloadLeft === 0) {
-        const take = Math.min(8 - headerLength, chunk.length - at);
-        header.set(chunk.subarray(at, at + take), headerLength);
-        headerLength += take;
-        at += take;
+        const byteCount = Math.min(8 - headerLength, chunk.length - offset);
+        header.set(chunk.subarray(offset, offset + byteCount), headerLength);
+        headerLength += byteCount;
+        offset += byteCount;
         if (headerLength < 8) break;
         headerLength = 0;
         stream = header[0] === 2 ? "stderr" : "stdout";
@@ -24,10 +24,10 @@ export async function* demultiplex(source: AsyncIterable<Uint8Array>): AsyncGene
         header = new Uint8Array(8);
         continue;
       }
-      const take = Math.min(payloadLeft, chunk.length - at);
-      yield { stream, bytes: chunk.subarray(at, at + take) };
-      payloadLeft -= take;
-      at += take;
+      const byteCount = Math.min(payloadLeft, chunk.length - offset);
+      yield { stream, bytes: chunk.subarray(offset, offset + byteCount) };
+      payloadLeft -= byteCount;
+      offset += byteCount;
     }
   }
 }

@@ -41,9 +41,9 @@ export interface EvictionOptions {
   readonly cgroups: Cgroups;
   readonly disks: DiskStats;
   readonly podDisks: PodDiskUsageMeter;
-  readonly observed: RuntimeCache;
+  readonly runtimeCache: RuntimeCache;
   readonly runtime: Pick<ContainerRuntime, "removeContainer" | "imageDirectory">;
-  readonly images: ImageGc;
+  readonly imageGc: ImageGc;
   readonly meters: KubeletMeters;
   readonly nodeName: string;
   readonly dataDir: string;
@@ -53,9 +53,9 @@ export interface EvictionOptions {
   readonly reclaimBuilds?: ((resource: "memory" | "disk") => Promise<boolean>) | undefined;
   pods(): readonly Observed<Pod>[];
   /** Terminates the pod permanently. */
-  finish(uid: string, failure: PodFailure): void;
+  failPod(uid: string, failure: PodFailure): void;
   /** Called when the pressure conditions have changed. */
-  changed(): void;
+  onConditionsChanged(): void;
 }
 
 const intervalMs = 10_000;
@@ -87,10 +87,10 @@ export class Eviction {
 
   /** Runs until `signal` is aborted. Never throws. */
   async run(signal: AbortSignal): Promise<void> {
-    await Promise.all([this.#watch(signal), this.#collectImages(signal)]);
+    await Promise.all([this.#runEvictionLoop(signal), this.#runImageGcLoop(signal)]);
   }
 
-  async #watch(signal: AbortSignal): Promise<void> {
+  async #runEvictionLoop(signal: AbortSignal): Promise<void> {
     const { clock, log } = this.#options;
     while (!signal.aborted) {
       let delayMs = intervalMs;
@@ -175,7 +175,7 @@ export class Eviction {
 
   /** Measures the image file system. Reports a warning if that fails while containers are running. Never throws. */
   async #imageFileSystem(): Promise<FileSystemStats | undefined> {
-    const { runtime, disks, observed } = this.#options;
+    const { runtime, disks, runtimeCache } = this.#options;
     let failureReason = "its directory is not visible to Wherry";
     try {
       const path = await runtime.imageDirectory();
@@ -185,7 +185,7 @@ export class Eviction {
     } catch (error) {
       failureReason = describeError(error);
     }
-    if (observed.containers().some(({ state }) => state === "running"))
+    if (runtimeCache.containers().some(({ state }) => state === "running"))
       this.#reportUnmeasured("the file system of Docker's images", failureReason);
     return undefined;
   }
@@ -220,14 +220,14 @@ export class Eviction {
 
   /** Updates the pressure conditions and reclaims resources. Returns the UIDs of the evicted pods. */
   async #sync(observations: Observations): Promise<string[]> {
-    const { settings, clock, changed } = this.#options;
+    const { settings, clock, onConditionsChanged } = this.#options;
     const evaluate = (measured: Observations) =>
       assess(settings.thresholds, measured, this.#state, clock.monotonicMs(), settings.transitionMs);
     const { state, conditions, starved } = evaluate(observations);
     this.#state = state;
     const before = this.#conditions;
     this.#conditions = conditions;
-    if (before.join() !== conditions.join()) changed();
+    if (before.join() !== conditions.join()) onConditionsChanged();
 
     const evictedUids = await this.#evictOverStorageLimits();
     if (evictedUids.length > 0 || starved === undefined) return evictedUids;
@@ -237,7 +237,7 @@ export class Eviction {
     events.report(this.#nodeSubject, "Warning", "EvictionThresholdMet", `Attempting to reclaim ${resource}`);
     if (resource === "ephemeral-storage" || resource === "inodes") {
       await this.#removeTerminatedContainers();
-      await this.#options.images.removeUnused();
+      await this.#options.imageGc.removeUnused();
       const stillStarved = evaluate(await this.#observe()).starved;
       if (stillStarved === undefined) return [];
       await this.#options.emptyTrash?.(stillStarved.threshold);
@@ -261,11 +261,11 @@ export class Eviction {
 
   /** Removes the exited containers of terminated pods, with their logs. */
   async #removeTerminatedContainers(): Promise<void> {
-    const { pods, observed, runtime } = this.#options;
+    const { pods, runtimeCache, runtime } = this.#options;
     const terminated = pods().filter(({ status }) => status.phase === "Succeeded" || status.phase === "Failed");
-    const leftovers = terminated.flatMap(({ metadata }) => observed.of(metadata.uid).containers);
+    const leftovers = terminated.flatMap(({ metadata }) => runtimeCache.forPod(metadata.uid).containers);
     for (const { id, state } of leftovers) if (state === "exited") await runtime.removeContainer(id);
-    if (leftovers.length > 0) await observed.refresh();
+    if (leftovers.length > 0) await runtimeCache.refresh();
   }
 
   async #evictOverStorageLimits(): Promise<string[]> {
@@ -279,37 +279,37 @@ export class Eviction {
         const message = `The ephemeral storage limit may be exceeded: cannot measure ${disk.problems.join(", ")}`;
         this.#warn(pod, "DiskUsageUnknown", message);
       }
-      const excess = disk && storageLimitViolation(pod, disk);
-      if (excess === undefined) return [];
-      this.#evict(pod, excess.signal, { message: excess.message, graceSeconds: immediateGraceSeconds });
+      const violation = disk && storageLimitViolation(pod, disk);
+      if (violation === undefined) return [];
+      this.#evict(pod, violation.signal, { message: violation.message, graceSeconds: immediateGraceSeconds });
       return [pod.metadata.uid];
     });
   }
 
   #evict(pod: Observed<Pod>, signal: string, failure: Omit<PodFailure, "reason">): void {
-    const { events, meters, finish, log } = this.#options;
+    const { events, meters, failPod, log } = this.#options;
     const { namespace, name, uid } = pod.metadata;
     log.warn("evicting a pod", { pod: `${namespace}/${name}`, why: failure.message.trim() });
     events.report(pod, "Warning", "Evicted", failure.message);
     meters.evictions.add({ eviction_signal: signal });
-    finish(uid, { reason: "Evicted", ...failure });
+    failPod(uid, { reason: "Evicted", ...failure });
   }
 
   #runningPods(): Observed<Pod>[] {
-    const { pods, observed } = this.#options;
+    const { pods, runtimeCache } = this.#options;
     return pods().filter(({ metadata, status }) => {
       const isTerminated =
         status.phase === "Succeeded" || status.phase === "Failed" || metadata.deletionTimestamp !== undefined;
-      return !isTerminated && observed.of(metadata.uid).containers.some(({ state }) => state === "running");
+      return !isTerminated && runtimeCache.forPod(metadata.uid).containers.some(({ state }) => state === "running");
     });
   }
 
   async #candidates(): Promise<Candidate[]> {
-    const { observed, cgroups, podDisks } = this.#options;
+    const { runtimeCache, cgroups, podDisks } = this.#options;
     const usage = await podDisks.usage(maxDiskUsageAgeMs);
     return this.#runningPods().map((pod) => {
       const { uid } = pod.metadata;
-      const containers = observed.of(uid).containers.filter(({ state }) => state === "running");
+      const containers = runtimeCache.forPod(uid).containers.filter(({ state }) => state === "running");
       const memoryByContainer = containers.map(
         ({ id, name }) => [name, cgroups.cpuAndMemory(id)?.workingSetBytes ?? 0] as const,
       );
@@ -317,8 +317,8 @@ export class Eviction {
       const processes = containers.map(({ id }) => Number(cgroups.readContainerFile(id, "pids", "pids.current")) || 0);
       return {
         pod,
-        memory: new Map(memoryByContainer),
-        disk: containerDiskUsage(disk),
+        memoryBytesByContainer: new Map(memoryByContainer),
+        diskBytesByContainer: containerDiskUsage(disk),
         volumeBytes: [...(disk?.volumes.values() ?? [])].reduce((sum, bytes) => sum + bytes, 0),
         processes: processes.reduce((sum, count) => sum + count, 0),
       };
@@ -327,19 +327,20 @@ export class Eviction {
 
   /** Waits until the evicted pods have stopped, because only then can the freed resources be measured. */
   async #waitForCleanup(uids: readonly string[], signal: AbortSignal): Promise<void> {
-    const { clock, observed } = this.#options;
+    const { clock, runtimeCache } = this.#options;
     const deadlineMs = clock.monotonicMs() + cleanupTimeoutMs;
-    const isAnyRunning = () => uids.some((uid) => observed.of(uid).containers.some(({ state }) => state === "running"));
+    const isAnyRunning = () =>
+      uids.some((uid) => runtimeCache.forPod(uid).containers.some(({ state }) => state === "running"));
     while (isAnyRunning() && clock.monotonicMs() < deadlineMs && !signal.aborted) await sleep(clock, 1000, signal);
   }
 
-  async #collectImages(signal: AbortSignal): Promise<void> {
-    const { clock, images, events, log } = this.#options;
+  async #runImageGcLoop(signal: AbortSignal): Promise<void> {
+    const { clock, imageGc, events, log } = this.#options;
     while (!signal.aborted) {
       try {
-        const { wanted, freed } = await images.collect(await this.#imageFileSystem());
-        if (freed < wanted) {
-          const shortfall = `Attempted to free ${wanted} bytes, but only found ${freed} bytes eligible to free.`;
+        const { targetBytes, freedBytes } = await imageGc.collect(await this.#imageFileSystem());
+        if (freedBytes < targetBytes) {
+          const shortfall = `Attempted to free ${targetBytes} bytes, but only found ${freedBytes} bytes eligible to free.`;
           const text = `Failed to garbage collect required amount of images. ${shortfall}`;
           events.report(this.#nodeSubject, "Warning", "FreeDiskSpaceFailed", text);
         }

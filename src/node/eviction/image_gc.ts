@@ -23,8 +23,8 @@ export interface ImageSettings {
 export interface KnownImage {
   readonly id: string;
   readonly sizeBytes: number;
-  readonly seenAtMs: number;
-  readonly usedAtMs: number;
+  readonly firstSeenAtMs: number;
+  readonly lastUsedAtMs: number;
 }
 
 /** Selects the images to remove, in order: enough to free `targetBytes`, plus those that exceed `maxAgeMs`. Pure. */
@@ -36,10 +36,10 @@ export function imagesToRemove(
 ): KnownImage[] {
   let remainingBytes = targetBytes;
   return unused
-    .toSorted((a, b) => a.usedAtMs - b.usedAtMs || a.seenAtMs - b.seenAtMs)
+    .toSorted((a, b) => a.lastUsedAtMs - b.lastUsedAtMs || a.firstSeenAtMs - b.firstSeenAtMs)
     .filter((image) => {
-      const isOld = maxAgeMs > 0 && nowMs - image.usedAtMs > maxAgeMs;
-      if (!isOld && (remainingBytes <= 0 || nowMs - image.seenAtMs < minAgeMs)) return false;
+      const isOld = maxAgeMs > 0 && nowMs - image.lastUsedAtMs > maxAgeMs;
+      if (!isOld && (remainingBytes <= 0 || nowMs - image.firstSeenAtMs < minAgeMs)) return false;
       remainingBytes -= image.sizeBytes;
       return true;
     });
@@ -64,7 +64,7 @@ export interface ImageGcOptions {
 
 export class ImageGc {
   readonly #options: ImageGcOptions;
-  readonly #timesById = new Map<string, { readonly seenAtMs: number; usedAtMs: number }>();
+  readonly #timesById = new Map<string, { readonly firstSeenAtMs: number; lastUsedAtMs: number }>();
 
   constructor(options: ImageGcOptions) {
     this.#options = options;
@@ -74,14 +74,17 @@ export class ImageGc {
    * Runs one collection. `disk` is the image file system. Returns the number of bytes that needed to be freed, and the
    * number actually freed. Throws if Docker is unreachable.
    */
-  async collect(disk: FileSystemStats | undefined): Promise<{ readonly wanted: number; readonly freed: number }> {
+  async collect(
+    disk: FileSystemStats | undefined,
+  ): Promise<{ readonly targetBytes: number; readonly freedBytes: number }> {
     const { settings, clock } = this.#options;
-    const wanted = disk === undefined ? 0 : bytesToFree(settings, disk);
+    const targetBytes = disk === undefined ? 0 : bytesToFree(settings, disk);
     const unused = await this.#listUnused();
-    const select = (images: readonly KnownImage[]) => imagesToRemove(images, settings, wanted, clock.monotonicMs());
+    const select = (images: readonly KnownImage[]) =>
+      imagesToRemove(images, settings, targetBytes, clock.monotonicMs());
     // Listing the images to keep needs an API request, so do it only if an image is due for removal.
     const selected = select(unused).length === 0 ? [] : select(await this.#withoutKept(unused));
-    return { wanted, freed: await this.#remove(selected) };
+    return { targetBytes, freedBytes: await this.#remove(selected) };
   }
 
   /** Removes all unused images regardless of age, to avoid evicting pods. Returns the number of bytes freed. */
@@ -120,10 +123,10 @@ export class ImageGc {
     }
     const found: KnownImage[] = [];
     for (const image of images) {
-      const times = this.#timesById.get(image.id) ?? { seenAtMs: nowMs, usedAtMs: nowMs };
+      const times = this.#timesById.get(image.id) ?? { firstSeenAtMs: nowMs, lastUsedAtMs: nowMs };
       this.#timesById.set(image.id, times);
-      if (isUsed(image)) times.usedAtMs = nowMs;
-      else if ((await origins.wasAdded(image.id)) && (await origins.policy(image)).isRemovable)
+      if (isUsed(image)) times.lastUsedAtMs = nowMs;
+      else if ((await origins.wasAddedByPull(image.id)) && (await origins.policy(image)).isRemovable)
         found.push({ id: image.id, sizeBytes: image.sizeBytes, ...times });
     }
     return found;
@@ -131,11 +134,11 @@ export class ImageGc {
 
   async #remove(images: readonly KnownImage[]): Promise<number> {
     const { origins, log } = this.#options;
-    let freed = 0;
+    let freedBytes = 0;
     for (const { id, sizeBytes } of images) {
       try {
-        if (!(await this.#removeByNames(id))) continue;
-        freed += sizeBytes;
+        if (!(await this.#removeByTags(id))) continue;
+        freedBytes += sizeBytes;
         log.info("removed an unused image", { image: id, sizeBytes });
         await origins.forget(id);
       } catch (error) {
@@ -143,21 +146,21 @@ export class ImageGc {
         log.warn("cannot remove an image", { image: id, error: describeError(error) });
       }
     }
-    return freed;
+    return freedBytes;
   }
 
   /**
    * Removes an image tag by tag, and returns true if it is gone. Removing by ID would also remove a tag that a user has
    * added since the image was listed.
    */
-  async #removeByNames(id: string): Promise<boolean> {
+  async #removeByTags(id: string): Promise<boolean> {
     const { runtime, origins } = this.#options;
     const image = await runtime.imageStatus(id);
     if (image === undefined || !(await origins.policy(image)).isRemovable) return false;
     for (const reference of image.tags.length > 0 ? image.tags : [id]) {
       if (await runtime.removeImage(reference)) continue;
       // Docker rejected the removal, so a container outside the cluster uses the image. Exempt it from collection.
-      await origins.retain(id);
+      await origins.exemptFromGc(id);
       return false;
     }
     return (await runtime.imageStatus(id)) === undefined;

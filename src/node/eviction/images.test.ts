@@ -13,7 +13,12 @@ const disk = (usedPercent: number) => {
   const availableBytes = 1000 - 10 * usedPercent;
   return { sizeBytes: 1000, freeBytes: availableBytes, availableBytes, inodes: 0, freeInodes: 0 };
 };
-const image = (id: string, seenAtMs: number, usedAtMs: number) => ({ id, sizeBytes: 100, seenAtMs, usedAtMs });
+const image = (id: string, firstSeenAtMs: number, lastUsedAtMs: number) => ({
+  id,
+  sizeBytes: 100,
+  firstSeenAtMs,
+  lastUsedAtMs,
+});
 
 test("usage above the high threshold is reduced to the low threshold", () => {
   expect(bytesToFree(settings, disk(84))).toBe(0);

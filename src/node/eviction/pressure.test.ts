@@ -73,7 +73,7 @@ function candidate(name: string, usedMebibytes: number, requested?: string, prio
     status: {},
   };
   const used = new Map([["main", usedMebibytes * mebibyte]]);
-  return { pod, memory: used, disk: used, volumeBytes: 0, processes };
+  return { pod, memoryBytesByContainer: used, diskBytesByContainer: used, volumeBytes: 0, processes };
 }
 const namesOf = (candidates: readonly Candidate[]) => candidates.map(({ pod }) => pod.metadata.name);
 

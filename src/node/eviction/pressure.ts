@@ -22,17 +22,17 @@ export const resourceOf = (signal: Signal) => signalEffects[signal][1];
 
 export interface PressureState {
   /** The monotonic time since which each threshold has been met. */
-  readonly since: ReadonlyMap<Threshold, number>;
+  readonly metSinceMs: ReadonlyMap<Threshold, number>;
   /**
    * The thresholds whose grace period has expired. Each stays met until the available amount reaches the threshold plus
    * its minimum reclaim.
    */
-  readonly due: ReadonlySet<Threshold>;
+  readonly pastGracePeriod: ReadonlySet<Threshold>;
   /** When each condition was last true. */
-  readonly seen: ReadonlyMap<PressureCondition, number>;
+  readonly lastTrueMs: ReadonlyMap<PressureCondition, number>;
 }
 
-export const noPressure: PressureState = { since: new Map(), due: new Set(), seen: new Map() };
+export const noPressure: PressureState = { metSinceMs: new Map(), pastGracePeriod: new Set(), lastTrueMs: new Map() };
 
 export interface Assessment {
   readonly state: PressureState;
@@ -45,9 +45,9 @@ export interface Assessment {
 export function isMet(
   { minAvailable, reclaim }: Threshold,
   { available, capacity }: Observation,
-  isDue = false,
+  isPastGracePeriod = false,
 ): boolean {
-  const extraReclaim = isDue && reclaim !== undefined ? amountOf(reclaim, capacity) : 0;
+  const extraReclaim = isPastGracePeriod && reclaim !== undefined ? amountOf(reclaim, capacity) : 0;
   return available < amountOf(minAvailable, capacity) + extraReclaim;
 }
 
@@ -60,18 +60,22 @@ export function assess(
 ): Assessment {
   const metThresholds = thresholds.filter((threshold) => {
     const observation = observations[threshold.signal];
-    return observation !== undefined && isMet(threshold, observation, previous.due.has(threshold));
+    return observation !== undefined && isMet(threshold, observation, previous.pastGracePeriod.has(threshold));
   });
-  const since = new Map(metThresholds.map((threshold) => [threshold, previous.since.get(threshold) ?? nowMs]));
-  const due = metThresholds.filter((threshold) => nowMs - (since.get(threshold) ?? nowMs) >= threshold.graceMs);
-  const lastTrueMs = new Map(previous.seen);
+  const metSinceMs = new Map(
+    metThresholds.map((threshold) => [threshold, previous.metSinceMs.get(threshold) ?? nowMs]),
+  );
+  const pastGracePeriod = metThresholds.filter(
+    (threshold) => nowMs - (metSinceMs.get(threshold) ?? nowMs) >= threshold.graceMs,
+  );
+  const lastTrueMs = new Map(previous.lastTrueMs);
   for (const { signal } of metThresholds) lastTrueMs.set(conditionOf(signal), nowMs);
   for (const [condition, seenMs] of lastTrueMs) if (nowMs - seenMs > transitionMs) lastTrueMs.delete(condition);
   // Memory comes first, because reclaiming anything else needs memory.
-  const [mostUrgent] = [...due].sort((a, b) => rankOf(a) - rankOf(b));
+  const [mostUrgent] = [...pastGracePeriod].sort((a, b) => rankOf(a) - rankOf(b));
   const observation = mostUrgent && observations[mostUrgent.signal];
   return {
-    state: { since, due: new Set(due), seen: lastTrueMs },
+    state: { metSinceMs, pastGracePeriod: new Set(pastGracePeriod), lastTrueMs },
     conditions: [...lastTrueMs.keys()],
     starved: mostUrgent && observation && { threshold: mostUrgent, observation },
   };

@@ -10,9 +10,9 @@ import { amountOf, type Observation, type Threshold } from "./thresholds.ts";
 export interface Candidate {
   readonly pod: Observed<Pod>;
   /** Memory usage in bytes, by container name. */
-  readonly memory: ReadonlyMap<string, number>;
+  readonly memoryBytesByContainer: ReadonlyMap<string, number>;
   /** The size of the writable layer and logs in bytes, by container name. */
-  readonly disk: ReadonlyMap<string, number>;
+  readonly diskBytesByContainer: ReadonlyMap<string, number>;
   /** The total size of the pod's ephemeral volumes. */
   readonly volumeBytes: number;
   readonly processes: number;
@@ -33,8 +33,8 @@ function usageAboveRequest(candidate: Candidate, resource: StarvedResource): num
   if (resource === "pids") return candidate.processes;
   const [used, name] =
     resource === "memory"
-      ? [sum(candidate.memory), "memory"]
-      : [sum(candidate.disk) + candidate.volumeBytes, "ephemeral-storage"];
+      ? [sum(candidate.memoryBytesByContainer), "memory"]
+      : [sum(candidate.diskBytesByContainer) + candidate.volumeBytes, "ephemeral-storage"];
   const request = podResourcesWithOverhead(candidate.pod.spec, "requests").get(name);
   return used - (request === undefined ? 0 : integerValue(request));
 }
@@ -58,14 +58,19 @@ export function rankForEviction(candidates: readonly Candidate[], resource: Star
 const formatBytes = (bytes: number) => formatQuantity(quantityOf(Math.floor(bytes), "BinarySI"));
 
 export function evictionMessage(
-  { pod, memory, disk }: Candidate,
+  { pod, memoryBytesByContainer, diskBytesByContainer }: Candidate,
   { signal, minAvailable }: Threshold,
   { available, capacity }: Observation,
 ): string {
   const resource = resourceOf(signal);
   const quantity = formatBytes(amountOf(minAvailable, capacity));
-  const start = `The node was low on resource: ${resource}. Threshold quantity: ${quantity}, available: ${formatBytes(available)}. `;
-  const used = resource === "memory" ? memory : resource === "ephemeral-storage" ? disk : new Map<string, number>();
+  const messagePrefix = `The node was low on resource: ${resource}. Threshold quantity: ${quantity}, available: ${formatBytes(available)}. `;
+  const used =
+    resource === "memory"
+      ? memoryBytesByContainer
+      : resource === "ephemeral-storage"
+        ? diskBytesByContainer
+        : new Map<string, number>();
   const containers = [...pod.spec.containers, ...(pod.spec.initContainers ?? [])];
   const texts = containers.flatMap(({ name, resources }) => {
     const bytes = used.get(name);
@@ -76,5 +81,5 @@ export function evictionMessage(
       `Container ${name} was using ${formatBytes(bytes)}, request is ${request}, has larger consumption of ${resource}. `,
     ];
   });
-  return start + texts.join("");
+  return messagePrefix + texts.join("");
 }

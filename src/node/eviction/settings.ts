@@ -27,7 +27,7 @@ export const defaultEvictionSettings: EvictionSettings = {
 };
 
 /** Parses a Go duration. Returns undefined if it is invalid or negative. */
-export function periodMs(text: string): number | undefined {
+export function parseNonNegativeDurationMs(text: string): number | undefined {
   const ms = durationMs(text);
   return ms === undefined || ms < 0 ? undefined : ms;
 }

@@ -10,14 +10,14 @@ export interface MountedVolume {
 
 export interface DockerVolumes {
   /** The paths of an image's VOLUME instructions. */
-  declaredBy(image: string): Promise<string[]>;
+  declaredVolumePaths(image: string): Promise<string[]>;
   /** The newest container of that name in the pod, running or not. */
   newestContainer(
     podUid: string,
     name: string,
   ): Promise<{ readonly id: string; readonly volumes: readonly MountedVolume[] } | undefined>;
   /** The containers that mount the volume, running or not. */
-  usersOf(volume: string): Promise<{ readonly id: string; readonly state: string }[]>;
+  containersUsing(volume: string): Promise<{ readonly id: string; readonly state: string }[]>;
   exists(volume: string): Promise<boolean>;
   /** Creates the volume if it does not exist. Returns its directory on the host. */
   ensure(volume: string): Promise<string>;
@@ -79,7 +79,7 @@ export function dockerVolumes(connection: Connection, clusterUid: string): Docke
   const inspect = (volume: string) => request(`inspect the volume ${volume}`, ["GET", `/volumes/${volume}`], true);
 
   return {
-    async declaredBy(image) {
+    async declaredVolumePaths(image) {
       const { Config } = Image.parse(await request(`inspect the image ${image}`, ["GET", `/images/${image}/json`]));
       return Object.keys(Config?.Volumes ?? {});
     },
@@ -96,7 +96,7 @@ export function dockerVolumes(connection: Connection, clusterUid: string): Docke
       return newest && { id: newest.Id, volumes };
     },
 
-    usersOf: async (volume) =>
+    containersUsing: async (volume) =>
       (await containers({ volume: [volume] })).map(({ Id, State }) => ({ id: Id, state: State })),
     exists: async (volume) => (await inspect(volume)) !== undefined,
 

@@ -42,7 +42,7 @@ export interface ImageVolumesOptions extends Pick<Env, "clock" | "random" | "log
   readonly pods: Informer<Pod>;
   readonly nodeName: string;
   /** Moves the data of a deleted volume to the trash. */
-  discard(volume: Observed<PersistentVolume>): Promise<void>;
+  moveToTrash(volume: Observed<PersistentVolume>): Promise<void>;
 }
 
 interface ExistingVolumes {
@@ -82,20 +82,20 @@ export class ImageVolumes {
   /** Recent claim rejections, by pod UID. */
   readonly #rejections = new Map<string, { readonly error: RuntimeError; readonly untilMs: number }>();
   readonly #firstAdoptionAttempt = Promise.withResolvers<void>();
-  #isScanned = false;
+  #hasScannedContainers = false;
 
   constructor(options: ImageVolumesOptions) {
     const { client, clock, log, nodeName } = options;
     this.#options = options;
     this.#events = new EventRecorder({ client, clock, log, component: "kubelet", host: nodeName });
     options.pods.on({
-      update: (pod) => void (pod.metadata.deletionTimestamp && this.#release(pod)),
-      delete: (pod) => this.#release(pod),
+      update: (pod) => void (pod.metadata.deletionTimestamp && this.#releaseSlot(pod)),
+      delete: (pod) => this.#releaseSlot(pod),
     });
   }
 
   /** Marks the pod's slot as the most recently used, so that the replacement pod picks the same slot. */
-  #release(pod: Observed<Pod>): void {
+  #releaseSlot(pod: Observed<Pod>): void {
     const { client, clock, log, nodeName } = this.#options;
     const { uid } = pod.metadata;
     this.#rejections.delete(uid);
@@ -103,7 +103,7 @@ export class ImageVolumes {
     if (service === undefined || !this.#podsWithSlot.delete(uid)) return;
     this.#withServiceLock(service, async () => {
       for (const record of await recordsOf(client, service, nodeName))
-        if (record.lastPod === uid) await markUsed(client, record, uid, clock.now());
+        if (record.lastPodUid === uid) await markUsed(client, record, uid, clock.now());
     }).catch((error: unknown) =>
       log.warn("cannot record the last use of an image volume", { error: describeError(error) }),
     );
@@ -118,7 +118,7 @@ export class ImageVolumes {
       },
       removeContainer: async (id) => {
         await this.#firstAdoptionAttempt.promise;
-        if (!this.#isScanned)
+        if (!this.#hasScannedContainers)
           throw new RuntimeError("Unavailable", "Cannot remove a container before its volumes are known");
         if (this.#adoptedContainerIds.has(id)) await this.#options.docker.removeContainerOnly(id);
         await runtime.removeContainer(id);
@@ -144,8 +144,8 @@ export class ImageVolumes {
     while (!signal.aborted) {
       const errors: unknown[] = [];
       try {
-        if (!this.#isScanned) pending = await this.#scan(candidates);
-        this.#isScanned = true;
+        if (!this.#hasScannedContainers) pending = await this.#scan(candidates);
+        this.#hasScannedContainers = true;
       } catch (error) {
         errors.push(error);
       }
@@ -178,7 +178,7 @@ export class ImageVolumes {
     }
     const mounted = found.flatMap(({ volumes }) => volumes.map(({ name }) => name));
     for (const name of new Set([...mounted, ...(await dockerVolumesOn(client, nodeName))]))
-      for (const { id } of await docker.usersOf(name)) this.#adoptedContainerIds.add(id);
+      for (const { id } of await docker.containersUsing(name)) this.#adoptedContainerIds.add(id);
     return found;
   }
 
@@ -188,8 +188,8 @@ export class ImageVolumes {
     this.#podsWithSlot.add(pod.metadata.uid);
     const recorded = records.filter(({ dockerVolume }) => volumes.some(({ name }) => name === dockerVolume));
     for (const record of recorded)
-      if (record.lastUsedMs === 0 && record.lastPod === pod.metadata.uid)
-        await markUsed(client, record, record.lastPod, clock.now());
+      if (record.lastUsedMs === 0 && record.lastPodUid === pod.metadata.uid)
+        await markUsed(client, record, record.lastPodUid, clock.now());
     const slot = recorded[0]?.slot ?? this.#newSlot();
     await ensureRecreateStrategy(client, service);
     for (const { name, containerPath } of volumes)
@@ -211,7 +211,7 @@ export class ImageVolumes {
     if (pod === undefined || service === undefined) return [];
     const sharesPod = service.service !== config.name;
     if (sharesPod && composeSettingsOf(pod)?.containers[config.name] === undefined) return [];
-    const declared = await docker.declaredBy(config.image);
+    const declared = await docker.declaredVolumePaths(config.image);
     const mounted = new Set(config.mounts.map(({ containerPath }) => cleanPath(containerPath)));
     const paths = [...new Set(declared.map(cleanPath))].filter((path) => !mounted.has(path));
     if (paths.length === 0) return [];
@@ -244,7 +244,7 @@ export class ImageVolumes {
     if (rejection !== undefined && clock.monotonicMs() < rejection.untilMs) throw rejection.error;
     // Read the unavailable slots before the records, so that a volume that becomes available in between is not missed.
     const unavailable = await unavailableSlots(client, service);
-    const records = (await recordsOf(client, service, nodeName)).filter(({ isLive }) => isLive);
+    const records = (await recordsOf(client, service, nodeName)).filter(({ hasActiveClaim }) => hasActiveClaim);
     const existingSlot = await this.#chooseSlot(records, uid);
     const [blockedReason] = existingSlot === undefined ? unavailable.values() : [unavailable.get(existingSlot)];
     if (blockedReason !== undefined)
@@ -252,7 +252,7 @@ export class ImageVolumes {
     const slot = existingSlot ?? this.#newSlot();
     const slotRecords = records.filter((record) => record.slot === slot);
     await ensureRecreateStrategy(client, service);
-    for (const record of slotRecords) if (record.lastPod !== uid) await markUsed(client, record, uid, clock.now());
+    for (const record of slotRecords) if (record.lastPodUid !== uid) await markUsed(client, record, uid, clock.now());
     this.#podsWithSlot.add(uid);
     const volumes: MountedVolume[] = [];
     for (const path of paths) {
@@ -276,7 +276,7 @@ export class ImageVolumes {
    */
   async #chooseSlot(records: readonly RecordedVolume[], podUid: string): Promise<string | undefined> {
     const { pods, docker } = this.#options;
-    const podRecord = records.find(({ lastPod }) => lastPod === podUid);
+    const podRecord = records.find(({ lastPodUid }) => lastPodUid === podUid);
     if (podRecord !== undefined) return podRecord.slot;
     const isActive = ({ metadata, status }: Observed<Pod>) =>
       metadata.deletionTimestamp === undefined && status.phase !== "Succeeded" && status.phase !== "Failed";
@@ -286,7 +286,9 @@ export class ImageVolumes {
         .filter(isActive)
         .map(({ metadata }) => metadata.uid),
     );
-    const takenSlots = new Set(records.flatMap(({ slot, lastPod = "" }) => (activePodUids.has(lastPod) ? slot : [])));
+    const takenSlots = new Set(
+      records.flatMap(({ slot, lastPodUid = "" }) => (activePodUids.has(lastPodUid) ? slot : [])),
+    );
     const freeRecords = records.filter(({ slot }) => !takenSlots.has(slot));
     const lastUsedMs = Math.max(...freeRecords.map((record) => record.lastUsedMs));
     // If several replicas stopped together and fewer start again, prefer the oldest slot. Slot names sort by creation
@@ -296,7 +298,7 @@ export class ImageVolumes {
       .sort();
     if (slot === undefined) return undefined;
     const volumes = freeRecords.filter((record) => record.slot === slot);
-    const users = await Promise.all(volumes.map(({ dockerVolume }) => docker.usersOf(dockerVolume)));
+    const users = await Promise.all(volumes.map(({ dockerVolume }) => docker.containersUsing(dockerVolume)));
     if (!users.flat().some(({ state }) => state === "running" || state === "paused")) return slot;
     throw new RuntimeError("Unknown", "waiting for the previous pod to release the image's volumes");
   }

@@ -32,7 +32,7 @@ export async function reclaimImageVolumes(options: ImageVolumesOptions, signal: 
       const { metadata, spec, status } = volume;
       const isReleased = status.phase === "Released" && Boolean(spec.claimRef?.uid);
       if (!isReleased || spec.persistentVolumeReclaimPolicy !== "Delete") return undefined;
-      if ((await docker.usersOf(record.dockerVolume)).length > 0) return { requeueAfterMs: inUseRetryMs };
+      if ((await docker.containersUsing(record.dockerVolume)).length > 0) return { requeueAfterMs: inUseRetryMs };
       // Delete the object first, and only if it is unchanged, because a restore may be rebinding it.
       const { uid, resourceVersion } = metadata;
       await client.delete(persistentVolumeKind, { name }, { preconditions: { uid, resourceVersion } });
@@ -41,7 +41,7 @@ export async function reclaimImageVolumes(options: ImageVolumesOptions, signal: 
     const deleted = pendingRemoval.get(name);
     if (deleted === undefined) return undefined;
     const { dockerVolume } = deleted;
-    await options.discard(deleted.volume);
+    await options.moveToTrash(deleted.volume);
     await docker.remove(dockerVolume);
     pendingRemoval.delete(name);
     log.info("deleted an image volume whose claim is gone", { volume: name, dockerVolume });

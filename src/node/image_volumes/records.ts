@@ -27,11 +27,11 @@ import { describeHold, holdOf } from "../../kinds/storage/volume_hold.ts";
 
 export interface RecordedVolume extends ImageVolume {
   readonly volume: Observed<PersistentVolume>;
-  readonly lastPod: string | undefined;
+  readonly lastPodUid: string | undefined;
   /** When a pod last used the volume, or 0 if unknown. */
   readonly lastUsedMs: number;
   /** True while the volume has a claim. Once its claim has been deleted, the volume is never mounted again. */
-  readonly isLive: boolean;
+  readonly hasActiveClaim: boolean;
 }
 
 /**
@@ -60,9 +60,9 @@ export async function recordsOf(client: Client, service: ComposeService, node: s
       ? claims.items.some(({ metadata }) => metadata.uid === uid && !metadata.deletionTimestamp)
       : !isFromDeletedNamespace(volume, namespace) ||
         claims.items.some(({ metadata }) => metadata.name === volume.spec.claimRef?.name);
-    const lastPod = volume.metadata.annotations?.[lastPodAnnotation];
+    const lastPodUid = volume.metadata.annotations?.[lastPodAnnotation];
     const lastUsedMs = Number(volume.metadata.annotations?.[lastUsedAnnotation]) || 0;
-    return [{ ...record, volume, lastPod, lastUsedMs, isLive: isClaimed(volume) && hasClaim }];
+    return [{ ...record, volume, lastPodUid: lastPodUid, lastUsedMs, hasActiveClaim: isClaimed(volume) && hasClaim }];
   });
 }
 

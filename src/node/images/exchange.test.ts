@@ -44,7 +44,7 @@ function createNode(
     );
   return {
     ...{ docker, events, served, ensure },
-    wasAdded: (image: string) => origins.wasAdded(docker.image(image)?.id ?? ""),
+    wasAdded: (image: string) => origins.wasAddedByPull(docker.image(image)?.id ?? ""),
     policy: (image: string) => origins.policy(docker.image(image) ?? { id: "", tags: [] }, image),
     has: async (...args: Parameters<typeof ensure>) => "image" in (await clock.complete(ensure(...args), 600_000)),
     restart() {

@@ -36,7 +36,7 @@ const maxFileBytes = 4 << 20;
 interface State {
   pulls: readonly Pull[];
   /** The IDs of the images that a pull added to the node. Garbage collection considers only these images. */
-  readonly added: Set<string>;
+  readonly addedImageIds: Set<string>;
 }
 
 export interface NewPull {
@@ -95,8 +95,8 @@ export class ImageOrigins {
     return (await this.#load()).pulls.findLast((pull) => pull.digest !== undefined && isSameImage(pull, image))?.digest;
   }
 
-  async wasAdded(id: string): Promise<boolean> {
-    return (await this.#load()).added.has(id);
+  async wasAddedByPull(id: string): Promise<boolean> {
+    return (await this.#load()).addedImageIds.has(id);
   }
 
   /**
@@ -120,26 +120,26 @@ export class ImageOrigins {
         isPublic: isPublic || !!replacedPull?.isPublic,
       };
       state.pulls = [...others, pull].slice(-maxPulls);
-      if (isAdded) state.added.add(id);
+      if (isAdded) state.addedImageIds.add(id);
     });
   }
 
   /** Exempts the image from garbage collection. */
-  retain(id: string): Promise<void> {
-    return this.#change(({ added }) => void added.delete(id));
+  exemptFromGc(id: string): Promise<void> {
+    return this.#change(({ addedImageIds }) => void addedImageIds.delete(id));
   }
 
   /** Drops the record of a removed image, so that a copy that a user loads later is not assumed to be in a registry. */
   forget(id: string): Promise<void> {
     return this.#change((state) => {
       state.pulls = state.pulls.filter((pull) => pull.id !== id);
-      state.added.delete(id);
+      state.addedImageIds.delete(id);
     });
   }
 
   async #change(change: (state: State) => void): Promise<void> {
     const state = await this.#load();
-    const serialize = () => JSON.stringify({ version: 1, images: [...state.added], pulls: state.pulls });
+    const serialize = () => JSON.stringify({ version: 1, images: [...state.addedImageIds], pulls: state.pulls });
     const before = serialize();
     change(state);
     const write = this.#lastWrite.then(
@@ -161,14 +161,14 @@ export class ImageOrigins {
 
   async #read(): Promise<State> {
     const stored = await this.#parse("pulled-images.json", PulledImagesFile);
-    const added = new Set(stored?.images);
-    if (stored?.pulls !== undefined) return { pulls: stored.pulls, added };
+    const addedImageIds = new Set(stored?.images);
+    if (stored?.pulls !== undefined) return { pulls: stored.pulls, addedImageIds };
     const legacyFile = await this.#parse("public-images.json", LegacyPublicImagesFile);
     const publicPulls = Object.entries(legacyFile?.images ?? {}).map(
       ([name, id]): Pull => ({ id, name, isPublic: true }),
     );
-    const otherIds = [...added].filter((id) => !publicPulls.some((pull) => pull.id === id));
-    return { pulls: [...otherIds.map((id) => ({ id, isPublic: false })), ...publicPulls], added };
+    const otherIds = [...addedImageIds].filter((id) => !publicPulls.some((pull) => pull.id === id));
+    return { pulls: [...otherIds.map((id) => ({ id, isPublic: false })), ...publicPulls], addedImageIds };
   }
 
   async #parse<T>(file: string, schema: z.ZodType<T>): Promise<T | undefined> {

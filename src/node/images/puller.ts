@@ -19,7 +19,7 @@ import { digestsIn } from "./image_policy.ts";
 import type { ImageOrigins } from "./origins.ts";
 import { imageNameProblem, normalizedName } from "./reference.ts";
 
-export type ImageEvent = (type: "Normal" | "Warning", reason: string, message: string) => void;
+export type ImageEventRecorder = (type: "Normal" | "Warning", reason: string, message: string) => void;
 
 export type ImageOutcome =
   | { readonly image: ObservedImage }
@@ -53,7 +53,7 @@ export class ImagePuller {
   async ensure(
     podUid: string,
     container: AnyContainer,
-    event: ImageEvent,
+    recordEvent: ImageEventRecorder,
     signal: AbortSignal,
     /** Called only if a pull is needed. The credentials are tried in order. */
     credentials: (image: string) => Promise<readonly RegistryCredentials[]>,
@@ -61,36 +61,40 @@ export class ImagePuller {
     const image = container.image ?? "";
     const problem = imageNameProblem(image);
     if (problem !== undefined) {
-      event("Warning", "InspectFailed", `Failed to apply default image tag "${image}": ${problem}`);
-      event("Warning", "Failed", "Error: InvalidImageName");
+      recordEvent("Warning", "InspectFailed", `Failed to apply default image tag "${image}": ${problem}`);
+      recordEvent("Warning", "Failed", "Error: InvalidImageName");
       const message = `Failed to apply default image tag "${image}": ${problem}`;
       return { waiting: { reason: "InvalidImageName", message } };
     }
     const policy = container.imagePullPolicy ?? "IfNotPresent";
     const localImage = await this.#runtime.imageStatus(image);
     if (localImage && (policy !== "Always" || !(await this.#origins.fullPolicy(localImage, image)).followsRegistry)) {
-      event("Normal", "Pulled", `Container image "${image}" already present on machine and can be accessed by the pod`);
+      recordEvent(
+        "Normal",
+        "Pulled",
+        `Container image "${image}" already present on machine and can be accessed by the pod`,
+      );
       return { image: localImage };
     }
     if (policy === "Never") {
       const message = `Container image "${image}" is not present with pull policy of Never`;
-      event("Warning", "ErrImageNeverPull", message);
-      event("Warning", "Failed", "Error: ErrImageNeverPull");
+      recordEvent("Warning", "ErrImageNeverPull", message);
+      recordEvent("Warning", "Failed", "Error: ErrImageNeverPull");
       return { waiting: { reason: "ErrImageNeverPull", message }, retryMs: 10_000 };
     }
     const key = `${podUid} ${image}`;
     const nowMs = this.#clock.monotonicMs();
-    const waitMs = this.#backOff.waitMs(key, this.#failedAtMs.get(key) ?? nowMs, nowMs);
+    const waitMs = this.#backOff.remainingDelayMs(key, this.#failedAtMs.get(key) ?? nowMs, nowMs);
     if (waitMs > 0) {
-      event("Normal", "BackOff", `Back-off pulling image "${image}"`);
-      event("Warning", "Failed", "Error: ImagePullBackOff");
+      recordEvent("Normal", "BackOff", `Back-off pulling image "${image}"`);
+      recordEvent("Warning", "Failed", "Error: ImagePullBackOff");
       const reason = this.#lastError.get(key) ?? "";
       const message = `Back-off pulling image "${image}"${reason === "" ? "" : `: ErrImagePull: ${reason}`}`;
       return { waiting: { reason: "ImagePullBackOff", message }, retryMs: waitMs };
     }
-    event("Normal", "Pulling", `Pulling image "${image}"`);
-    const fetched = policy === "Always" ? undefined : await this.#fetchFromPeer(key, image, event, signal);
-    return fetched ?? this.#pull(key, image, localImage, event, signal, credentials);
+    recordEvent("Normal", "Pulling", `Pulling image "${image}"`);
+    const fetched = policy === "Always" ? undefined : await this.#fetchFromPeer(key, image, recordEvent, signal);
+    return fetched ?? this.#pull(key, image, localImage, recordEvent, signal, credentials);
   }
 
   /**
@@ -105,15 +109,19 @@ export class ImagePuller {
   async #fetchFromPeer(
     key: string,
     image: string,
-    event: ImageEvent,
+    recordEvent: ImageEventRecorder,
     signal: AbortSignal,
   ): Promise<ImageOutcome | undefined> {
     const startedMs = this.#clock.monotonicMs();
     const reportFailure = (reason: string) =>
-      event("Warning", "NotFromNodes", `Pulling image "${image}" from the registry instead of another node: ${reason}`);
+      recordEvent(
+        "Warning",
+        "NotFromNodes",
+        `Pulling image "${image}" from the registry instead of another node: ${reason}`,
+      );
     const fetched = await this.#exchange.fetch(image, signal, reportFailure);
     if (fetched === undefined) return undefined;
-    return this.#reportPulled(key, `"${image}" from the node ${fetched.node}`, fetched.image, startedMs, event);
+    return this.#reportPulled(key, `"${image}" from the node ${fetched.node}`, fetched.image, startedMs, recordEvent);
   }
 
   #reportPulled(
@@ -121,11 +129,11 @@ export class ImagePuller {
     description: string,
     image: ObservedImage,
     startedMs: number,
-    event: ImageEvent,
+    recordEvent: ImageEventRecorder,
   ): ImageOutcome {
     const duration = `${Math.round(this.#clock.monotonicMs() - startedMs) / 1000}s`;
     const size = `Image size: ${image.sizeBytes} bytes.`;
-    event(
+    recordEvent(
       "Normal",
       "Pulled",
       `Successfully pulled image ${description} in ${duration} (${duration} including waiting). ${size}`,
@@ -138,7 +146,7 @@ export class ImagePuller {
     key: string,
     image: string,
     localImage: ObservedImage | undefined,
-    event: ImageEvent,
+    recordEvent: ImageEventRecorder,
     signal: AbortSignal,
     credentials: (image: string) => Promise<readonly RegistryCredentials[]>,
   ): Promise<ImageOutcome> {
@@ -162,7 +170,7 @@ export class ImagePuller {
       await this.#origins
         .record(image, pulledImage, { isPublic: logins.length === 0, digest, isAdded })
         .catch(() => {});
-      return this.#reportPulled(key, `"${image}"`, pulledImage, startedMs, event);
+      return this.#reportPulled(key, `"${image}"`, pulledImage, startedMs, recordEvent);
     } catch (error) {
       const code = error instanceof RuntimeError ? error.code : "Unknown";
       if (code === "Unavailable") throw error;
@@ -170,16 +178,16 @@ export class ImagePuller {
         error instanceof RuntimeError
           ? `Error response from daemon: ${error.message.replace(/^Cannot pull the image "[^"]*": /, "")}`
           : describeError(error);
-      event("Warning", "Failed", `Failed to pull image "${image}": ${reason}`);
+      recordEvent("Warning", "Failed", `Failed to pull image "${image}": ${reason}`);
       if (localImage && code === "RegistryUnavailable") {
-        event(
+        recordEvent(
           "Normal",
           "Pulled",
           `The registry is unreachable, so the container image "${image}" already present on machine is used`,
         );
         return { image: localImage };
       }
-      event("Warning", "Failed", "Error: ErrImagePull");
+      recordEvent("Warning", "Failed", "Error: ErrImagePull");
       const nowMs = this.#clock.monotonicMs();
       this.#backOff.recordRetry(key, this.#failedAtMs.get(key) ?? nowMs, nowMs);
       this.#failedAtMs.set(key, nowMs);

@@ -7,7 +7,7 @@ export interface AddressLink {
    * Configures exactly these IPs on this host, and sends gratuitous ARP for each new IP. Idempotent. IPs left over from
    * an earlier run of the process are adopted or released.
    */
-  hold(addresses: readonly HeldAddress[]): Promise<void>;
+  setAddresses(addresses: readonly HeldAddress[]): Promise<void>;
   /**
    * Sends gratuitous ARP again, because a neighbour that missed the first announcement would still send traffic to the
    * IP's previous holder.
@@ -18,7 +18,7 @@ export interface AddressLink {
    * is given, those hosts and the routers are probed too. A reply from any of them shows that this host is still on the
    * network.
    */
-  poll(probe: readonly string[], neighbours?: readonly string[]): Promise<ArpObservations>;
+  poll(addressesToProbe: readonly string[], neighbours?: readonly string[]): Promise<ArpObservations>;
   /** Stops listening for ARP. The IPs stay configured. */
   close(): void;
 }
@@ -29,7 +29,7 @@ export interface HeldAddress {
    * If true, the IP is released when this process dies, because another node can take it over. Other IPs outlive the
    * process.
    */
-  readonly isShared: boolean;
+  readonly hasStandby: boolean;
 }
 
 export interface ArpObservations {

@@ -10,29 +10,32 @@ import { editable } from "../../kinds/kind.ts";
 import { SimAddresses } from "../../sim/devices/load_balancer_addresses.ts";
 import { FakeApi } from "../../sim/fake_api.ts";
 import { type Simulation, simulate } from "../../sim/simulation.ts";
-import { type AnnouncerState, mayHold, runAddressAnnouncer } from "./announcer.ts";
+import { type AnnouncerState, runAddressAnnouncer, shouldHold } from "./announcer.ts";
 
 const address = "192.0.2.100";
 
-test("mayHold depends on the node's role, quorum and ARP replies", () => {
+test("shouldHold depends on the node's role, quorum and ARP replies", () => {
   const healthy: AnnouncerState = {
     role: "holder",
     isHolding: true,
-    isConnected: true,
+    hasQuorum: true,
     isOnNetwork: true,
-    silentMs: 5000,
+    msSinceArpReply: 5000,
   };
-  const mayHoldWith = (change: Partial<AnnouncerState>) => mayHold({ ...healthy, ...change });
-  expect(mayHoldWith({ isHolding: false, silentMs: 0 })).toBe(true);
+  const shouldHoldWith = (change: Partial<AnnouncerState>) => shouldHold({ ...healthy, ...change });
+  expect(shouldHoldWith({ isHolding: false, msSinceArpReply: 0 })).toBe(true);
   // Without a quorum, the holder keeps the IP if it is still on the network and no other host replies for that IP.
-  expect(mayHoldWith({ isConnected: false })).toBe(true);
-  expect(mayHoldWith({ isConnected: false, silentMs: 0 })).toBe(false);
-  expect(mayHoldWith({ isConnected: false, isOnNetwork: false })).toBe(false);
+  expect(shouldHoldWith({ hasQuorum: false })).toBe(true);
+  expect(shouldHoldWith({ hasQuorum: false, msSinceArpReply: 0 })).toBe(false);
+  expect(shouldHoldWith({ hasQuorum: false, isOnNetwork: false })).toBe(false);
   // The standby takes an IP after 800 ms without a response, and releases it if another host responds.
   const standby = { role: "standby", isHolding: false } as const;
-  expect([600, 800].map((silentMs) => mayHoldWith({ ...standby, silentMs }))).toEqual([false, true]);
-  expect(mayHoldWith({ role: "standby", silentMs: 0 })).toBe(false);
-  expect(mayHoldWith({ ...standby, isConnected: false, isOnNetwork: false })).toBe(false);
+  expect([600, 800].map((silentMs) => shouldHoldWith({ ...standby, msSinceArpReply: silentMs }))).toEqual([
+    false,
+    true,
+  ]);
+  expect(shouldHoldWith({ role: "standby", msSinceArpReply: 0 })).toBe(false);
+  expect(shouldHoldWith({ ...standby, hasQuorum: false, isOnNetwork: false })).toBe(false);
 });
 
 /**

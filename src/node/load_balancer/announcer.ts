@@ -55,11 +55,11 @@ export interface AnnouncerState {
   readonly role: "holder" | "standby";
   readonly isHolding: boolean;
   /** True if this node can reach a quorum of servers. */
-  readonly isConnected: boolean;
+  readonly hasQuorum: boolean;
   /** True if another host has recently responded to ARP. */
   readonly isOnNetwork: boolean;
   /** The time since another host last sent an ARP reply for the IP; 0 if a host is replying now. */
-  readonly silentMs: number;
+  readonly msSinceArpReply: number;
 }
 
 /**
@@ -67,11 +67,11 @@ export interface AnnouncerState {
  * quorum. In all other cases the decision is based on ARP: a node that is still on the network takes the IP if no other
  * host replies for it, and releases the IP if another host does.
  */
-export function mayHold(state: AnnouncerState): boolean {
-  const { role, isHolding, isConnected, isOnNetwork } = state;
-  if (role === "holder" && isConnected) return true;
-  if (state.silentMs === 0 || !(isConnected || isOnNetwork)) return false;
-  return isHolding || state.silentMs >= takeoverAfterMs[role];
+export function shouldHold(state: AnnouncerState): boolean {
+  const { role, isHolding, hasQuorum, isOnNetwork } = state;
+  if (role === "holder" && hasQuorum) return true;
+  if (state.msSinceArpReply === 0 || !(hasQuorum || isOnNetwork)) return false;
+  return isHolding || state.msSinceArpReply >= takeoverAfterMs[role];
 }
 
 /**
@@ -88,27 +88,30 @@ export async function runAddressAnnouncer(options: AddressAnnouncerOptions, sign
   signal.addEventListener("abort", onChange, { once: true });
   const informerRun = leases.run(signal);
   await Promise.race([leases.synced, informerRun]);
-  const watch = new AddressWatch(options);
-  let assigned: readonly AddressLease[] = [];
+  const reconciler = new AddressReconciler(options);
+  let assignedLeases: readonly AddressLease[] = [];
   while (!signal.aborted) {
     const woken = new Promise<void>((resolve) => {
       wake = resolve;
     });
-    assigned = leases
+    assignedLeases = leases
       .list()
       .flatMap((lease) => addressLeaseOf(lease) ?? [])
       .filter(({ holder, standby }) => holder === nodeName || standby === nodeName);
-    await watch.sync(assigned);
+    await reconciler.sync(assignedLeases);
     // If no IP has a standby, there is no other node to monitor. Just wait for a Lease to change.
-    const hasNoStandby = assigned.every(({ standby }) => standby === undefined);
-    await Promise.race([woken, ...(hasNoStandby && watch.isSettled ? [] : [sleep(clock, tickMs, signal)])]);
+    const hasNoStandby = assignedLeases.every(({ standby }) => standby === undefined);
+    await Promise.race([
+      woken,
+      ...(hasNoStandby && reconciler.didLastUpdateSucceed ? [] : [sleep(clock, tickMs, signal)]),
+    ]);
   }
-  await watch.hold(assigned.filter(({ standby }) => standby === undefined));
+  await reconciler.setAddresses(assignedLeases.filter(({ standby }) => standby === undefined));
   link.close();
   await informerRun;
 }
 
-class AddressWatch {
+class AddressReconciler {
   readonly #options: AddressAnnouncerOptions;
   /** For each IP, when another host last replied for it, or when it was first probed. */
   readonly #lastReplyMs = new Map<string, number>();
@@ -126,28 +129,34 @@ class AddressWatch {
   }
 
   /** True unless the last attempt to configure the IPs failed. */
-  get isSettled(): boolean {
+  get didLastUpdateSucceed(): boolean {
     return this.#lastError === "";
   }
 
-  async sync(assigned: readonly AddressLease[]): Promise<void> {
+  async sync(assignedLeases: readonly AddressLease[]): Promise<void> {
     const { clock, nodeName, link } = this.#options;
-    const leasesWithStandby = assigned.filter(({ standby }) => standby !== undefined);
+    const leasesWithStandby = assignedLeases.filter(({ standby }) => standby !== undefined);
     // Quorum checks start only when the first IP with a standby is assigned, so none has succeeded yet. Treat the
     // arrival of that IP's Lease as proof of a quorum.
     if (leasesWithStandby.length > 0 && !this.#hasAddressWithStandby) this.#lastQuorumMs = clock.monotonicMs();
     this.#hasAddressWithStandby = leasesWithStandby.length > 0;
     if (this.#hasAddressWithStandby) this.#checkQuorum();
-    const isConnected = clock.monotonicMs() - this.#lastQuorumMs < cutOffMs.cluster;
-    const nowMs = await this.#pollArp(leasesWithStandby, isConnected);
+    const hasQuorum = clock.monotonicMs() - this.#lastQuorumMs < cutOffMs.cluster;
+    const nowMs = await this.#pollArp(leasesWithStandby, hasQuorum);
     const isOnNetwork = nowMs - this.#lastArpReplyMs < cutOffMs.network;
-    const wanted = assigned.filter(({ address, holder, standby }) => {
+    const wanted = assignedLeases.filter(({ address, holder, standby }) => {
       if (standby === undefined) return true;
       const role = holder === nodeName ? "holder" : "standby";
-      const silentMs = nowMs - (this.#lastReplyMs.get(address) ?? nowMs);
-      return mayHold({ role, isHolding: this.#ticksByHeldAddress.has(address), isConnected, isOnNetwork, silentMs });
+      const msSinceArpReply = nowMs - (this.#lastReplyMs.get(address) ?? nowMs);
+      return shouldHold({
+        role,
+        isHolding: this.#ticksByHeldAddress.has(address),
+        hasQuorum,
+        isOnNetwork,
+        msSinceArpReply,
+      });
     });
-    await this.hold(wanted);
+    await this.setAddresses(wanted);
     for (const [address, ticks] of this.#ticksByHeldAddress) {
       if (announceAgainTicks.has(ticks)) link.announce(address);
       this.#ticksByHeldAddress.set(address, ticks + 1);
@@ -158,14 +167,14 @@ class AddressWatch {
    * Records ARP replies, and sends new probes for the IPs that this node may have to take or release. Returns the
    * current time.
    */
-  async #pollArp(leasesWithStandby: readonly AddressLease[], isConnected: boolean): Promise<number> {
+  async #pollArp(leasesWithStandby: readonly AddressLease[], hasQuorum: boolean): Promise<number> {
     const { clock, link, neighbours, nodeName } = this.#options;
     const addressesWithStandby = new Set(leasesWithStandby.map(({ address }) => address));
     for (const address of this.#lastReplyMs.keys())
       if (!addressesWithStandby.has(address)) this.#lastReplyMs.delete(address);
     if (leasesWithStandby.length === 0) return clock.monotonicMs();
     const addressesToProbe = leasesWithStandby
-      .filter(({ holder }) => !isConnected || holder !== nodeName)
+      .filter(({ holder }) => !hasQuorum || holder !== nodeName)
       .map(({ address }) => address);
     const probesNeighbours = clock.monotonicMs() - this.#lastQuorumMs >= probeNeighboursAfterMs;
     const pollResult = await link.poll(addressesToProbe, probesNeighbours ? neighbours() : undefined);
@@ -199,13 +208,13 @@ class AddressWatch {
     checkQuorum().then(onConfirmed, () => undefined);
   }
 
-  async hold(assigned: readonly AddressLease[]): Promise<void> {
+  async setAddresses(assignedLeases: readonly AddressLease[]): Promise<void> {
     const { link, log } = this.#options;
-    const wanted = assigned.map(({ address, standby }) => ({ address, isShared: standby !== undefined }));
+    const wanted = assignedLeases.map(({ address, standby }) => ({ address, hasStandby: standby !== undefined }));
     const text = JSON.stringify(wanted);
     if (text === this.#appliedJson) return;
     try {
-      await link.hold(wanted);
+      await link.setAddresses(wanted);
       this.#appliedJson = text;
       this.#lastError = "";
     } catch (error) {

@@ -41,7 +41,7 @@ export interface LocalPathOptions {
   /** Whether a pod on this node still uses the PersistentVolume, even if the pod is gone from the API. */
   readonly isInUse: (volumeName: string) => Promise<boolean>;
   /** Moves the directory of a deleted volume to the trash. It is not an error if the directory is absent. */
-  readonly discard: (path: string, volume: Observed<PersistentVolume>) => Promise<unknown>;
+  readonly moveToTrash: (path: string, volume: Observed<PersistentVolume>) => Promise<unknown>;
 }
 
 type Claim = Observed<PersistentVolumeClaim>;
@@ -133,7 +133,7 @@ export async function runLocalPathProvisioner(options: LocalPathOptions, signal:
     const path = volume.spec?.local?.path ?? "";
     try {
       await directories.create(path);
-      await directories.limit(path, integerValue(parseQuantity(volume.spec?.capacity?.storage ?? "0")));
+      await directories.setQuota(path, integerValue(parseQuantity(volume.spec?.capacity?.storage ?? "0")));
     } catch (error) {
       fail(describeError(error));
       // Remove the selected node, so that the scheduler can choose another one.
@@ -170,7 +170,7 @@ export async function runLocalPathProvisioner(options: LocalPathOptions, signal:
     if (isRequestLargerThan(volume.spec.capacity?.storage)) {
       events.report(claim, "Normal", "Resizing", `External resizer is resizing volume ${volume.metadata.name}`);
       try {
-        await directories.limit(location.path, integerValue(parseQuantity(requestedSize)));
+        await directories.setQuota(location.path, integerValue(parseQuantity(requestedSize)));
       } catch (error) {
         const message = `resize volume "${volume.metadata.name}" by resizer "${localPathProvisioner}" failed: ${describeError(error)}`;
         events.report(claim, "Warning", "VolumeResizeFailed", message);
@@ -209,7 +209,7 @@ export async function runLocalPathProvisioner(options: LocalPathOptions, signal:
       if (volume.metadata.deletionTimestamp === undefined)
         await client.delete(persistentVolumeKind, { name }, { preconditions: { uid, resourceVersion } });
       try {
-        await options.discard(location.path, volume);
+        await options.moveToTrash(location.path, volume);
       } catch (error) {
         events.report(volume, "Warning", "VolumeFailedDelete", describeError(error));
         throw error;
@@ -267,7 +267,7 @@ export async function runLocalPathProvisioner(options: LocalPathOptions, signal:
       ),
     );
   await runController({ ...options, log, name: "local-path", queue, synced: [synced], reconcile }, signal);
-  await informers.ended();
+  await informers.stopped();
 }
 
 /** Whether the claim is waiting for a volume on this node. */

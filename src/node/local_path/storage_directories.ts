@@ -23,7 +23,7 @@ export interface StorageDirectories {
    * Limits the directory's size with a project quota. Returns false if the file system has no project quotas. Throws if
    * setting the quota fails.
    */
-  limit(path: string, bytes: number): Promise<boolean>;
+  setQuota(path: string, bytes: number): Promise<boolean>;
   /** The bytes available to unprivileged users on the file system of `path`, or of its nearest existing parent. */
   freeBytes(path: string): Promise<number>;
 }

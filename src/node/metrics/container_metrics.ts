@@ -29,7 +29,7 @@ const cpuTotalSample =
 const sampleIfCpuLimited =
   (value: (stats: ContainerStats) => number): SamplesOf =>
   (stats) =>
-    stats.periods === 0 ? [] : [[{}, value(stats)]];
+    stats.cfsPeriods === 0 ? [] : [[{}, value(stats)]];
 const perDiskSamples =
   (value: (stats: ContainerStats["disks"][number]) => number): SamplesOf =>
   ({ disks }) =>
@@ -58,7 +58,7 @@ const metricTable: readonly MetricRow[] = [
     "container_cpu_cfs_periods_total",
     "counter",
     "Number of elapsed enforcement period intervals.",
-    sampleIfCpuLimited(({ periods }) => periods),
+    sampleIfCpuLimited(({ cfsPeriods }) => cfsPeriods),
   ],
   [
     "container_cpu_cfs_throttled_periods_total",
@@ -126,7 +126,7 @@ const metricTable: readonly MetricRow[] = [
     "container_memory_failcnt",
     "counter",
     "Number of memory usage hits limits",
-    singleSample(({ memory }) => memory.failures),
+    singleSample(({ memory }) => memory.limitHits),
   ],
   [
     "container_memory_failures_total",
@@ -141,7 +141,7 @@ const metricTable: readonly MetricRow[] = [
     "container_oom_events_total",
     "counter",
     "Count of out of memory events observed for the container",
-    singleSample(({ memory }) => memory.kills),
+    singleSample(({ memory }) => memory.oomKills),
   ],
   [
     "container_processes",
@@ -198,9 +198,9 @@ const networkMetricTable: readonly (readonly [name: string, help: string, value:
 const hostLabels = { container: "", id: "/", image: "", name: "", namespace: "", pod: "" };
 
 export function* containerMetrics(sources: MetricsSources): Generator<Family> {
-  const { files, cgroups, observed, clock } = sources;
+  const { files, cgroups, runtimeCache, clock } = sources;
   const devices = hostBlockDevices(files);
-  const runningContainers = observed
+  const runningContainers = runtimeCache
     .containers()
     .filter(({ state }) => state === "running")
     .flatMap((container) => {
@@ -299,14 +299,14 @@ function* specMetrics({ pods }: MetricsSources, running: readonly { readonly lab
  * The network metrics of the host and each pod. A pod's counters are read from the host's end of its veth pair, so sent
  * and received are swapped.
  */
-function* networkMetrics({ files, cgroups, observed }: MetricsSources): Generator<Family> {
+function* networkMetrics({ files, cgroups, runtimeCache }: MetricsSources): Generator<Family> {
   const links = hostLinks(files);
   const labelledLinks = [...links]
     .filter(([name]) => isHostLink(name))
     .map(([name, link]) => ({ labels: { ...hostLabels, interface: name }, link }));
-  for (const pod of observed.pods()) {
+  for (const pod of runtimeCache.pods()) {
     const link = links.get(vethOf(pod.uid));
-    const sandbox = observed.of(pod.uid).sandboxes.find(({ state }) => state === "running");
+    const sandbox = runtimeCache.forPod(pod.uid).sandboxes.find(({ state }) => state === "running");
     if (link === undefined || sandbox === undefined) continue;
     const labels = {
       container: "",

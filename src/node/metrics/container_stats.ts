@@ -1,7 +1,7 @@
 /** All cgroup statistics of one container, in a form that is independent of the cgroup version. */
 import { type Cgroups, parseFlatKeyed } from "./cgroups.ts";
 
-export interface DiskTraffic {
+export interface DiskIoStats {
   /** The device's major and minor number, such as "254:0". */
   readonly device: string;
   readonly reads: number;
@@ -15,7 +15,7 @@ export interface ContainerStats {
   readonly userSeconds: number;
   readonly systemSeconds: number;
   /** The number of elapsed CFS periods. CFS counts periods and throttling only for a container with a CPU limit. */
-  readonly periods: number;
+  readonly cfsPeriods: number;
   readonly throttledPeriods: number;
   readonly throttledSeconds: number;
   readonly memory: {
@@ -32,13 +32,13 @@ export interface ContainerStats {
     readonly pageFaults: number;
     readonly majorPageFaults: number;
     /** The number of times that the memory limit was hit. */
-    readonly failures: number;
+    readonly limitHits: number;
     /** The number of OOM kills. */
-    readonly kills: number;
+    readonly oomKills: number;
   };
   readonly processes: number;
   readonly threads: number;
-  readonly disks: readonly DiskTraffic[];
+  readonly disks: readonly DiskIoStats[];
 }
 
 /** Reads the container's cgroup statistics. Returns undefined if it is not running. */
@@ -62,7 +62,7 @@ export function containerStats(cgroups: Cgroups, id: string): ContainerStats | u
       ...common,
       userSeconds: (cpu.user_usec ?? 0) / 1e6,
       systemSeconds: (cpu.system_usec ?? 0) / 1e6,
-      periods: cpu.nr_periods ?? 0,
+      cfsPeriods: cpu.nr_periods ?? 0,
       throttledPeriods: cpu.nr_throttled ?? 0,
       throttledSeconds: (cpu.throttled_usec ?? 0) / 1e6,
       memory: {
@@ -78,8 +78,8 @@ export function containerStats(cgroups: Cgroups, id: string): ContainerStats | u
         inactiveFile: memory.inactive_file ?? 0,
         pageFaults: memory.pgfault ?? 0,
         majorPageFaults: memory.pgmajfault ?? 0,
-        failures: events.max ?? 0,
-        kills: events.oom_kill ?? 0,
+        limitHits: events.max ?? 0,
+        oomKills: events.oom_kill ?? 0,
       },
       disks: parseIoStat(read("", "io.stat")),
     };
@@ -90,7 +90,7 @@ export function containerStats(cgroups: Cgroups, id: string): ContainerStats | u
     ...common,
     userSeconds: readNumber("cpuacct", "cpuacct.usage_user") / 1e9,
     systemSeconds: readNumber("cpuacct", "cpuacct.usage_sys") / 1e9,
-    periods: cpu.nr_periods ?? 0,
+    cfsPeriods: cpu.nr_periods ?? 0,
     throttledPeriods: cpu.nr_throttled ?? 0,
     throttledSeconds: (cpu.throttled_time ?? 0) / 1e9,
     memory: {
@@ -106,8 +106,8 @@ export function containerStats(cgroups: Cgroups, id: string): ContainerStats | u
       inactiveFile: memory.total_inactive_file ?? 0,
       pageFaults: memory.total_pgfault ?? 0,
       majorPageFaults: memory.total_pgmajfault ?? 0,
-      failures: readNumber("memory", "memory.failcnt"),
-      kills: readTable("memory", "memory.oom_control").oom_kill ?? 0,
+      limitHits: readNumber("memory", "memory.failcnt"),
+      oomKills: readTable("memory", "memory.oom_control").oom_kill ?? 0,
     },
     disks: parseBlkioStats(
       read("blkio", "blkio.throttle.io_serviced"),
@@ -117,7 +117,7 @@ export function containerStats(cgroups: Cgroups, id: string): ContainerStats | u
 }
 
 /** Parses io.stat, which has one line per device: "254:0 rbytes=1 wbytes=2 rios=3 wios=4 dbytes=0 dios=0". */
-function parseIoStat(text: string | undefined): DiskTraffic[] {
+function parseIoStat(text: string | undefined): DiskIoStats[] {
   return (text ?? "")
     .split("\n")
     .filter((line) => line !== "")
@@ -131,7 +131,7 @@ function parseIoStat(text: string | undefined): DiskTraffic[] {
 }
 
 /** Parses the blkio files, which have one line per device and operation: "254:0 Read 3". */
-function parseBlkioStats(counts: string | undefined, bytes: string | undefined): DiskTraffic[] {
+function parseBlkioStats(counts: string | undefined, bytes: string | undefined): DiskIoStats[] {
   const parseCounters = (text: string | undefined) =>
     new Map(
       [...(text ?? "").matchAll(/^(\S+ (?:Read|Write)) (\d+)$/gm)].map(([, key = "", value]) => [key, Number(value)]),

@@ -12,17 +12,17 @@ const startBuckets = [
 
 export class KubeletMeters {
   readonly runtime = new RuntimeMeters();
-  readonly syncs = new Histogram(
+  readonly podSyncDurations = new Histogram(
     "kubelet_pod_worker_duration_seconds",
     "Duration in seconds to sync a single pod. Broken down by operation type: create, update, or sync",
   );
-  readonly starts = new Histogram(
+  readonly podStartDurations = new Histogram(
     "kubelet_pod_start_duration_seconds",
     "Duration in seconds from kubelet seeing a pod for the first time to the pod starting to run",
     startBuckets,
   );
   readonly evictions = new Counter("kubelet_evictions", "Cumulative number of pod evictions by eviction signal");
-  readonly probes = new Counter(
+  readonly probeResults = new Counter(
     "prober_probe_total",
     "Cumulative number of a liveness, readiness or startup probe for a container by result.",
   );
@@ -43,17 +43,17 @@ export class KubeletMeters {
       return;
     }
     if (seenAt !== undefined && status.phase === "Running")
-      this.starts.observe((this.#clock.monotonicMs() - seenAt) / 1000);
+      this.podStartDurations.observe((this.#clock.monotonicMs() - seenAt) / 1000);
     this.#pendingSinceMs.delete(uid);
   }
 
   forget(uid: string): void {
     this.#pendingSinceMs.delete(uid);
-    this.probes.forget(({ pod_uid }) => pod_uid === uid);
+    this.probeResults.forget(({ pod_uid }) => pod_uid === uid);
   }
 
   recordProbe({ namespace, name, uid }: PodIdentity, container: string, probe: string, passed: boolean): void {
     const result = passed ? "successful" : "failed";
-    this.probes.add({ container, namespace, pod: name, pod_uid: uid, probe_type: probe, result });
+    this.probeResults.add({ container, namespace, pod: name, pod_uid: uid, probe_type: probe, result });
   }
 }

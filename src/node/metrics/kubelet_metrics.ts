@@ -28,12 +28,12 @@ const volumeStatMetrics: readonly (readonly [name: string, help: string, value: 
   ];
 
 export async function kubeletMetrics(sources: KubeletMetricsSources): Promise<readonly Family[]> {
-  const { meters, storage, observed, files, nodeName, kubeletVersion } = sources;
+  const { meters, storage, runtimeCache, files, nodeName, kubeletVersion } = sources;
   const states = new Map<string, number>();
-  for (const { state } of observed.containers()) states.set(state, (states.get(state) ?? 0) + 1);
-  const runningPods = observed
+  for (const { state } of runtimeCache.containers()) states.set(state, (states.get(state) ?? 0) + 1);
+  const runningPods = runtimeCache
     .pods()
-    .filter(({ uid }) => observed.of(uid).sandboxes.some(({ state }) => state === "running")).length;
+    .filter(({ uid }) => runtimeCache.forPod(uid).sandboxes.some(({ state }) => state === "running")).length;
   const gauge = (name: string, help: string, ...samples: readonly Sample[]): Family => ({
     name,
     type: "gauge",
@@ -57,8 +57,8 @@ export async function kubeletMetrics(sources: KubeletMetricsSources): Promise<re
     meters.runtime.durations.family(),
     meters.runtime.relists.family(),
     meters.runtime.relistIntervals.family(),
-    meters.syncs.family(),
-    meters.starts.family(),
+    meters.podSyncDurations.family(),
+    meters.podStartDurations.family(),
     meters.evictions.family(),
     storage.operations.family(),
     gauge("volume_manager_total_volumes", "Number of volumes in Volume Manager", ...volumeCounts(sources)),

@@ -18,7 +18,7 @@ export interface KubeletStatsOptions {
   readonly clock: Clock;
   readonly runtime: ContainerRuntime;
   /** The containers that Docker last reported. */
-  readonly observed: RuntimeCache;
+  readonly runtimeCache: RuntimeCache;
   readonly files: PodFiles;
   readonly kernelFiles: KernelFiles;
   readonly disks: DiskStats;
@@ -43,7 +43,7 @@ export class KubeletStats {
   #dockerRoot: string | undefined;
 
   constructor(options: KubeletStatsOptions) {
-    const { clock, runtime, observed, kernelFiles } = options;
+    const { clock, runtime, runtimeCache, kernelFiles } = options;
     const dockerRootDir = async () => {
       this.#dockerRoot ??= await runtime.version().then(
         ({ dataDir }) => dataDir,
@@ -51,7 +51,7 @@ export class KubeletStats {
       );
       return this.#dockerRoot;
     };
-    const usage = new UsageTracker({ files: kernelFiles, clock, containers: () => observed.containers() });
+    const usage = new UsageTracker({ files: kernelFiles, clock, containers: () => runtimeCache.containers() });
     this.usage = usage;
     this.dockerRootDir = dockerRootDir;
     this.podDisks = new PodDiskUsageMeter({ ...options, dockerRootDir });

@@ -37,14 +37,14 @@ export class MeteredStorage extends PodStorage {
   override async setUp(
     pod: Observed<Pod>,
     volume: DeepReadonly<Volume>,
-    root: string,
+    podDirectory: string,
     signal: AbortSignal,
   ): Promise<MountedStorage> {
     const { namespace = "", name, uid } = pod.metadata;
     const startedAt = this.#clock.monotonicMs();
     let status = "fail-unknown";
     try {
-      const mounted = await super.setUp(pod, volume, root, signal);
+      const mounted = await super.setUp(pod, volume, podDirectory, signal);
       status = "success";
       const claim = volume.persistentVolumeClaim?.claimName ?? (volume.ephemeral && `${name}-${volume.name}`);
       if (claim !== undefined)
@@ -62,7 +62,7 @@ export class MeteredStorage extends PodStorage {
     }
   }
 
-  override async tearDown(pod: { readonly uid: string; readonly root: string }): Promise<void> {
+  override async tearDown(pod: { readonly uid: string; readonly podDirectory: string }): Promise<void> {
     for (const [key, { podUid }] of this.#claims) if (podUid === pod.uid) this.#claims.delete(key);
     return super.tearDown(pod);
   }

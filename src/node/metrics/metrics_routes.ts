@@ -50,7 +50,7 @@ export async function handleMetricsRequest(sources: MetricsRoutesSources, url: U
     case "/metrics/resource":
       return prometheusResponse(resourceMetrics(sources));
     case "/metrics/probes":
-      return prometheusResponse([sources.meters.probes.family(), ...processMetrics(sources.files)]);
+      return prometheusResponse([sources.meters.probeResults.family(), ...processMetrics(sources.files)]);
     case "/metrics/slis":
       return prometheusResponse([healthCheckMetric()]);
     case "/stats/summary":

@@ -13,6 +13,6 @@ export interface MetricsSources {
   readonly hostInfo: HostInfo;
   readonly files: KernelFiles;
   readonly cgroups: Cgroups;
-  readonly observed: RuntimeCache;
+  readonly runtimeCache: RuntimeCache;
   pods(): readonly Observed<Pod>[];
 }

@@ -13,56 +13,56 @@ export interface MinuteSample {
 
 export class MinuteSamples {
   /** The minute that follows the last recorded minute. */
-  #end: number;
+  #endMinute: number;
   /** Ring buffers, which grow until they hold `maxMinutes` samples. */
-  #cpu = new Uint16Array(16);
-  #kibibytes = new Uint32Array(16);
+  #cpuMillis = new Uint16Array(16);
+  #memoryKib = new Uint32Array(16);
 
   /** `minute` is the index of the minute in which the first sample is taken. */
   constructor(minute: number) {
-    this.#end = minute;
-    this.#cpu.fill(noSample);
+    this.#endMinute = minute;
+    this.#cpuMillis.fill(noSample);
   }
 
-  get end(): number {
-    return this.#end;
+  get endMinute(): number {
+    return this.#endMinute;
   }
 
   /** Records a sample. `minute` must not be earlier than the last recorded one. */
   record(minute: number, { cpuMillis, memoryBytes }: MinuteSample): void {
     // Mark the minutes without a sample.
-    for (; this.#end < minute; this.#end++) this.#put(this.#end, noSample, 0);
+    for (; this.#endMinute < minute; this.#endMinute++) this.#put(this.#endMinute, noSample, 0);
     this.#put(minute, Math.min(Math.round(cpuMillis), noSample - 1), Math.round(memoryBytes / 1024));
-    this.#end = minute + 1;
+    this.#endMinute = minute + 1;
   }
 
   at(minute: number): MinuteSample | undefined {
-    const size = this.#cpu.length;
-    if (minute >= this.#end || minute < this.#end - size) return undefined;
-    const cpuMillis = this.#cpu[minute % size] ?? noSample;
+    const size = this.#cpuMillis.length;
+    if (minute >= this.#endMinute || minute < this.#endMinute - size) return undefined;
+    const cpuMillis = this.#cpuMillis[minute % size] ?? noSample;
     if (cpuMillis === noSample) return undefined;
-    return { cpuMillis, memoryBytes: (this.#kibibytes[minute % size] ?? 0) * 1024 };
+    return { cpuMillis, memoryBytes: (this.#memoryKib[minute % size] ?? 0) * 1024 };
   }
 
   #put(minute: number, cpuMillis: number, kibibytes: number): void {
-    const index = minute % this.#cpu.length;
-    if (this.#cpu.length < maxMinutes && this.#cpu[index] !== noSample) {
+    const index = minute % this.#cpuMillis.length;
+    if (this.#cpuMillis.length < maxMinutes && this.#cpuMillis[index] !== noSample) {
       this.#grow();
       this.#put(minute, cpuMillis, kibibytes);
       return;
     }
-    this.#cpu[index] = cpuMillis;
-    this.#kibibytes[index] = kibibytes;
+    this.#cpuMillis[index] = cpuMillis;
+    this.#memoryKib[index] = kibibytes;
   }
 
   #grow(): void {
-    const [cpu, kibibytes] = [this.#cpu, this.#kibibytes];
+    const [cpu, kibibytes] = [this.#cpuMillis, this.#memoryKib];
     const size = Math.min(cpu.length * 2, maxMinutes);
-    this.#cpu = new Uint16Array(size).fill(noSample);
-    this.#kibibytes = new Uint32Array(size);
-    for (let minute = Math.max(0, this.#end - cpu.length); minute < this.#end; minute++) {
-      this.#cpu[minute % size] = cpu[minute % cpu.length] ?? noSample;
-      this.#kibibytes[minute % size] = kibibytes[minute % cpu.length] ?? 0;
+    this.#cpuMillis = new Uint16Array(size).fill(noSample);
+    this.#memoryKib = new Uint32Array(size);
+    for (let minute = Math.max(0, this.#endMinute - cpu.length); minute < this.#endMinute; minute++) {
+      this.#cpuMillis[minute % size] = cpu[minute % cpu.length] ?? noSample;
+      this.#memoryKib[minute % size] = kibibytes[minute % cpu.length] ?? 0;
     }
   }
 }

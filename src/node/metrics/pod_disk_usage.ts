@@ -19,7 +19,7 @@ export interface PodDiskUsageOptions {
   readonly clock: Clock;
   readonly disks: DiskStats;
   readonly runtime: Pick<ContainerRuntime, "writableLayer">;
-  readonly observed: RuntimeCache;
+  readonly runtimeCache: RuntimeCache;
   readonly podsDir: string;
   /** Undefined until Docker has responded. */
   dockerRootDir(): Promise<string | undefined>;
@@ -60,7 +60,7 @@ export class PodDiskUsageMeter {
    * the container has exited.
    */
   readonly #layers = new Map<string, WritableLayer>();
-  #cachedUsage: { readonly atMs: number; readonly found: Promise<ReadonlyMap<string, PodDiskUsage>> } | undefined;
+  #cachedUsage: { readonly atMs: number; readonly usageByPod: Promise<ReadonlyMap<string, PodDiskUsage>> } | undefined;
 
   constructor(options: PodDiskUsageOptions) {
     this.#options = options;
@@ -70,8 +70,8 @@ export class PodDiskUsageMeter {
   usage(maxAgeMs: number): Promise<ReadonlyMap<string, PodDiskUsage>> {
     const nowMs = this.#options.clock.monotonicMs();
     if (this.#cachedUsage === undefined || nowMs - this.#cachedUsage.atMs > maxAgeMs)
-      this.#cachedUsage = { atMs: nowMs, found: this.#measure() };
-    return this.#cachedUsage.found;
+      this.#cachedUsage = { atMs: nowMs, usageByPod: this.#measure() };
+    return this.#cachedUsage.usageByPod;
   }
 
   async #measure(): Promise<ReadonlyMap<string, PodDiskUsage>> {
@@ -101,7 +101,7 @@ export class PodDiskUsageMeter {
 
   async #containerMeasurements(): Promise<Measurement[]> {
     const root = await this.#options.dockerRootDir();
-    const containers = this.#options.observed.containers();
+    const containers = this.#options.runtimeCache.containers();
     const present = new Set(containers.map(({ id }) => id));
     for (const id of this.#layers.keys()) if (!present.has(id)) this.#layers.delete(id);
     const measurements: Measurement[] = [];

@@ -3,8 +3,8 @@ import type { Family, Sample } from "../../lib/prometheus_text.ts";
 import { hostCpuMicros, hostWorkingSetBytes } from "./host_stats.ts";
 import type { MetricsSources } from "./metrics_sources.ts";
 
-export function* resourceMetrics({ files, cgroups, observed, clock }: MetricsSources): Generator<Family> {
-  const runningContainers = observed
+export function* resourceMetrics({ files, cgroups, runtimeCache, clock }: MetricsSources): Generator<Family> {
+  const runningContainers = runtimeCache
     .containers()
     .filter(({ state }) => state === "running")
     .flatMap((container) => {

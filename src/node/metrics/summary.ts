@@ -34,7 +34,7 @@ const maxDiskUsageAgeMs = 60_000;
 
 /** Builds the stats summary. With `onlyCpuAndMemory`, the more expensive disk and network statistics are omitted. */
 export async function statsSummary(sources: SummarySources, onlyCpuAndMemory: boolean): Promise<object> {
-  const { files, cgroups, observed, clock, nodeName, disks, podDisks, storage, dataDir, dockerRootDir, hostInfo } =
+  const { files, cgroups, runtimeCache, clock, nodeName, disks, podDisks, storage, dataDir, dockerRootDir, hostInfo } =
     sources;
   const time = rfc3339(clock.now());
   const usage = sources.usage();
@@ -72,8 +72,8 @@ export async function statsSummary(sources: SummarySources, onlyCpuAndMemory: bo
     usedBytes === undefined ? undefined : fsStats(stats, usedBytes);
 
   const pods = await Promise.all(
-    observed.pods().map(async ({ uid, name, namespace }) => {
-      const { sandboxes, containers } = observed.of(uid);
+    runtimeCache.pods().map(async ({ uid, name, namespace }) => {
+      const { sandboxes, containers } = runtimeCache.forPod(uid);
       const sandbox = sandboxes.find(({ state }) => state === "running");
       if (sandbox === undefined) return [];
       const disk = diskUsage?.get(uid);

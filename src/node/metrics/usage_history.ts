@@ -36,8 +36,8 @@ export class UsageHistory {
       this.#containers.delete(key);
       this.#containers.set(key, minutes);
     }
-    for (const [key, { end }] of this.#containers) {
-      if (end > minute - maxMinutes) break;
+    for (const [key, { endMinute }] of this.#containers) {
+      if (endMinute > minute - maxMinutes) break;
       this.#containers.delete(key);
     }
     evictFairly(this.#containers, maxContainers);
@@ -58,7 +58,7 @@ export class UsageHistory {
     const pods = new Map<string, MinuteSamples[]>();
     for (const [key, minutes] of this.#containers) {
       const [podNamespace, pod = ""] = key.split("/");
-      if (podNamespace !== namespace || minutes.end <= from) continue;
+      if (podNamespace !== namespace || minutes.endMinute <= from) continue;
       pods.set(pod, [...(pods.get(pod) ?? []), minutes]);
     }
     const toSeries = (series: readonly MinuteSamples[]) => seriesOf(series, minute, stepMinutes * stepCount, stepCount);
@@ -74,7 +74,7 @@ export class UsageHistory {
     const from = minute - Math.min(minuteCount, maxMinutes) + 1;
     const pods = new Map<string, { readonly name: string; readonly minutes: MinuteSamples }[]>();
     for (const [key, minutes] of this.#containers) {
-      if (minutes.end <= from) continue;
+      if (minutes.endMinute <= from) continue;
       const [namespace, pod, name = ""] = key.split("/");
       const containers = pods.get(`${namespace}/${pod}`) ?? [];
       containers.push({ name, minutes });

@@ -27,7 +27,7 @@ interface CpuSample {
   readonly cpuMicros: number;
 }
 
-interface Rate {
+interface CpuRate {
   readonly cpuNanoCores: number;
   readonly windowMs: number;
 }
@@ -79,7 +79,7 @@ export class UsageTracker {
     const pods = new Map<string, UsageReport["pods"][number]>();
     for (const container of this.#runningContainers()) {
       const used = this.cgroups.cpuAndMemory(container.id);
-      const rate = used && this.#rate(container.id, used.cpuMicros, container.startedAtMs);
+      const rate = used && this.#cpuRate(container.id, used.cpuMicros, container.startedAtMs);
       if (used === undefined || rate === undefined) continue;
       const { namespace, name, uid } = container.pod;
       const { cpuNanoCores, windowMs } = rate;
@@ -121,7 +121,7 @@ export class UsageTracker {
       const baseline = before.get(id);
       this.#minuteStartSamples.set(id, { atMs, cpuMicros });
       if (baseline !== undefined) return (cpuMicros - baseline.cpuMicros) / (atMs - baseline.atMs);
-      const rate = this.#rate(id, cpuMicros, startedAtMs);
+      const rate = this.#cpuRate(id, cpuMicros, startedAtMs);
       return rate && rate.cpuNanoCores / 1e6;
     };
     const [cpuMicros = 0, memoryBytes = 0] = [hostCpuMicros(files), hostWorkingSetBytes(files)];
@@ -143,7 +143,7 @@ export class UsageTracker {
     const cpuMicros = hostCpuMicros(files);
     const memoryBytes = hostWorkingSetBytes(files);
     if (cpuMicros === undefined || memoryBytes === undefined) return {};
-    const rate = this.#rate(hostKey, cpuMicros);
+    const rate = this.#cpuRate(hostKey, cpuMicros);
     return rate === undefined ? {} : { node: { atMs: clock.now(), ...rate, memoryBytes } };
   }
 
@@ -175,7 +175,7 @@ export class UsageTracker {
    * Computes the CPU rate since an earlier sample. For a new container, its start time serves as a sample with zero CPU
    * time.
    */
-  #rate(id: string, cpuMicros: number, startedAtMs?: number): Rate | undefined {
+  #cpuRate(id: string, cpuMicros: number, startedAtMs?: number): CpuRate | undefined {
     const { clock } = this.#options;
     const atMs = clock.monotonicMs();
     const storedSamples = this.#cpuSamples.get(id) ?? [];

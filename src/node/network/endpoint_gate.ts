@@ -8,10 +8,10 @@ export interface EndpointGate {
    * no Service had that endpoint, or if further waiting cannot help. `podUid` distinguishes host-network pods, which
    * share the node's IP. Never throws.
    */
-  withdrawn(address: string, signal: AbortSignal, podUid?: string): Promise<void>;
+  waitUntilDrained(address: string, signal: AbortSignal, podUid?: string): Promise<void>;
   /** Describes a current problem with Service forwarding, if there is one. */
   problem?(): string | undefined;
 }
 
 /** A no-op gate for a node without a proxy, where no Service traffic has to be drained. */
-export const noEndpointGate: EndpointGate = { withdrawn: () => Promise.resolve() };
+export const noEndpointGate: EndpointGate = { waitUntilDrained: () => Promise.resolve() };

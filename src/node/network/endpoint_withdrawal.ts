@@ -17,7 +17,7 @@ export async function waitForEndpointRemoval(
   signal.addEventListener("abort", stop, { once: true });
   const timer = context.clock.schedule(Math.max(1000, Math.min(graceSeconds * 1000, maxWaitMs)), stop);
   try {
-    await context.gate.withdrawn(address, timeout.signal, identity.uid);
+    await context.endpointGate.waitUntilDrained(address, timeout.signal, identity.uid);
   } finally {
     timer.cancel();
     signal.removeEventListener("abort", stop);

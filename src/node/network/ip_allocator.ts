@@ -7,8 +7,8 @@ import { nextAddress } from "./ip_pool.ts";
 export class IpAllocator {
   readonly #podCidr: string;
   readonly #sandboxAddresses: () => ReadonlyMap<string, string>;
-  readonly #allocated = new Map<string, string>();
-  #last: string | undefined;
+  readonly #addressByPodUid = new Map<string, string>();
+  #lastAllocated: string | undefined;
 
   constructor(podCidr: string, sandboxAddresses: () => ReadonlyMap<string, string>) {
     this.#podCidr = podCidr;
@@ -17,16 +17,16 @@ export class IpAllocator {
 
   /** Allocates an IP such as "10.42.0.7/24", which the pod holds until `free`. Throws if none is left. */
   allocate(podUid: string): string {
-    const taken = new Set([...this.#sandboxAddresses().keys(), ...this.#allocated.values()]);
-    const address = nextAddress(this.#podCidr, taken, this.#last);
+    const taken = new Set([...this.#sandboxAddresses().keys(), ...this.#addressByPodUid.values()]);
+    const address = nextAddress(this.#podCidr, taken, this.#lastAllocated);
     if (address === undefined)
       throw new Error(`no free IP address in ${this.#podCidr}: delete some pods from this node`);
-    this.#allocated.set(podUid, address);
-    this.#last = address;
+    this.#addressByPodUid.set(podUid, address);
+    this.#lastAllocated = address;
     return address;
   }
 
   free(podUid: string): void {
-    this.#allocated.delete(podUid);
+    this.#addressByPodUid.delete(podUid);
   }
 }

@@ -37,11 +37,11 @@ export function gatewayOf(podCidr: string): string {
 export function nextAddress(podCidr: string, taken: ReadonlySet<string>, last: string | undefined): string | undefined {
   const { first, size, prefix } = parseNetwork(podCidr);
   const lowest = first + 2;
-  const usable = size - 3;
+  const usableCount = size - 3;
   const lastValue = last === undefined ? undefined : parseAddress(last.split("/")[0] ?? "");
   const start = lastValue !== undefined && lastValue >= lowest && lastValue < first + size - 1 ? lastValue + 1 : lowest;
-  for (let step = 0; step < usable; step++) {
-    const candidate = `${formatIpv4(lowest + ((start - lowest + step) % usable))}/${prefix}`;
+  for (let step = 0; step < usableCount; step++) {
+    const candidate = `${formatIpv4(lowest + ((start - lowest + step) % usableCount))}/${prefix}`;
     if (!taken.has(candidate)) return candidate;
   }
   return undefined;

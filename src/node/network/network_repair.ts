@@ -7,11 +7,11 @@ import type { PolicyGate } from "./policy_gate.ts";
 export interface NetworkRepairOptions {
   readonly podNetwork: Pick<PodNetwork, "restore">;
   readonly policies: Pick<PolicyGate, "restore">;
-  readonly gate: Pick<EndpointGate, "problem">;
+  readonly endpointGate: Pick<EndpointGate, "problem">;
   readonly clock: Clock;
   readonly log: Log;
   /** Called when `problems` has changed. */
-  changed(): void;
+  onProblemsChanged(): void;
 }
 
 const intervalMs = 5000;
@@ -43,11 +43,11 @@ export class NetworkRepair {
   }
 
   async #repair(): Promise<NetworkRepairResult> {
-    const { podNetwork, policies, gate } = this.#options;
+    const { podNetwork, policies, endpointGate } = this.#options;
     try {
       const network = await podNetwork.restore();
       const rules = await policies.restore(network.rulesMayDiffer === true);
-      const serviceProblem = gate.problem?.();
+      const serviceProblem = endpointGate.problem?.();
       return {
         restored: [...network.restored, ...rules.restored],
         problems: [...network.problems, ...rules.problems, ...(serviceProblem === undefined ? [] : [serviceProblem])],
@@ -58,7 +58,7 @@ export class NetworkRepair {
   }
 
   #report({ restored, problems }: NetworkRepairResult): void {
-    const { log, changed } = this.#options;
+    const { log, onProblemsChanged } = this.#options;
     const text = restored.join(", ");
     // Log only once if the same parts are removed repeatedly.
     if (text !== "" && text !== this.#lastRestored)
@@ -69,6 +69,6 @@ export class NetworkRepair {
       if (!this.#problems.includes(problem)) log.warn("the pod network has a problem", { problem });
     if (problems.length === 0) log.info("the pod network is healthy again");
     this.#problems = problems;
-    changed();
+    onProblemsChanged();
   }
 }

@@ -8,7 +8,7 @@ export interface NetworkSetupOptions extends NodeNetworkConfig {
   readonly clock: Clock;
   readonly log: Log;
   /** Called when `problem` may have changed. */
-  changed(): void;
+  onProblemChanged(): void;
 }
 
 const retryMs = 1000;
@@ -38,21 +38,21 @@ export class NetworkSetup {
   }
 
   async #setUp(previous: Promise<void>, signal: AbortSignal): Promise<void> {
-    const { podNetwork, podCidr, clusterCidr, serviceCidr, mtu, clock, log, changed } = this.#options;
+    const { podNetwork, podCidr, clusterCidr, serviceCidr, mtu, clock, log, onProblemChanged } = this.#options;
     const config = { podCidr, clusterCidr, serviceCidr, ...(mtu === undefined ? {} : { mtu }) };
     await previous;
     while (!signal.aborted) {
       try {
         await podNetwork.prepareNode(config);
         this.#problem = undefined;
-        changed();
+        onProblemChanged();
         return;
       } catch (error) {
         const text = describeError(error);
         const problem = `container runtime network not ready: ${text}`;
         if (problem !== this.#problem) log.warn("cannot set up the pod network; retrying", { error: text });
         this.#problem = problem;
-        changed();
+        onProblemChanged();
         await sleep(clock, retryMs, signal);
       }
     }

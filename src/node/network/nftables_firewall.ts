@@ -12,7 +12,7 @@ export interface FirewallChain {
   readonly hook: "input" | "forward";
 }
 
-export interface FirewallNames {
+export interface FirewallConfig {
   readonly bridge: string;
   /** The IP on which the proxy accepts Service connections. */
   readonly proxyAddress: string;
@@ -58,15 +58,15 @@ const proxiedMatch = `ct mark & 0x${(0x8000 | Number(externalConnectionMark)).to
 /** Matches connections that lack `externalConnectionMark`, the mark for clients outside the cluster. */
 const notExternalMatch = `ct mark & ${externalConnectionMark} == 0x0`;
 
-function wantedMatches({ family, hook }: FirewallChain, foreignRules: string, names: FirewallNames): string[] {
+function wantedMatches({ family, hook }: FirewallChain, foreignRules: string, config: FirewallConfig): string[] {
   if (!/policy drop|\b(drop|reject|jump|goto|queue)\b/.test(foreignRules)) return [];
   if (hook === "forward")
-    return [`iifname "${names.bridge}"`, `oifname "${names.bridge}" ${notExternalMatch}`, proxiedMatch];
+    return [`iifname "${config.bridge}"`, `oifname "${config.bridge}" ${notExternalMatch}`, proxiedMatch];
   // If the chain already accepts DNATed connections, as firewalld does, only IPv6 needs a rule. IPv6 connections to the
   // proxy are marked but not DNATed.
   if (family === "ip6" || /^\s*ct status dnat accept/m.test(foreignRules))
-    return family !== "ip" && names.ipv6Ports.length > 0 ? [proxiedMatch] : [];
-  return [`ip daddr ${names.proxyAddress} ct status dnat ${notExternalMatch}`, proxiedMatch];
+    return family !== "ip" && config.ipv6Ports.length > 0 ? [proxiedMatch] : [];
+  return [`ip daddr ${config.proxyAddress} ct status dnat ${notExternalMatch}`, proxiedMatch];
 }
 
 export interface ChainChange {
@@ -77,10 +77,10 @@ export interface ChainChange {
 }
 
 /** Computes the changes for a chain. `listing` is the output of `nft -a list chain`. */
-export function chainChange(chain: FirewallChain, listing: string, names: FirewallNames): ChainChange {
+export function chainChange(chain: FirewallChain, listing: string, config: FirewallConfig): ChainChange {
   const isWherryRule = (line: string) => line.includes(`"${firewallComment}"`);
   const lines = listing.split("\n");
-  const matches = wantedMatches(chain, lines.filter((line) => !isWherryRule(line)).join("\n"), names);
+  const matches = wantedMatches(chain, lines.filter((line) => !isWherryRule(line)).join("\n"), config);
   const missing = new Set(matches.map((match) => `${match} accept comment "${firewallComment}"`));
   const outdated: string[] = [];
   for (const line of lines.filter(isWherryRule)) {
@@ -111,12 +111,12 @@ export function insertRules({ family, table, name }: FirewallChain, rules: reado
 }
 
 /** Whether the output of `nft list table` has rules for pods, which suggests that an administrator has allowed them. */
-export function mentionsPods(listing: string, { bridge, proxyAddress, clusterCidr }: FirewallNames): boolean {
+export function mentionsPods(listing: string, { bridge, proxyAddress, clusterCidr }: FirewallConfig): boolean {
   return [bridge, proxyAddress, clusterCidr].some((name) => listing.includes(name));
 }
 
 /** Instructions for a chain that Wherry cannot change, because another process owns its table. */
-export function manualFixFor(chain: FirewallChain, rules: readonly string[], { clusterCidr }: FirewallNames): string {
+export function manualFixFor(chain: FirewallChain, rules: readonly string[], { clusterCidr }: FirewallConfig): string {
   if (chain.family === "ip6")
     return `the firewall (nft ip6 ${chain.table} ${chain.name}) may block Ingress over IPv6, and cannot be changed by Wherry. Add to that chain: ${rules.join("; ")}`;
   const destination = chain.hook === "input" ? "Services and the API" : "other hosts";

@@ -4,9 +4,9 @@ import {
   nodePathOf,
   peersWithHandshake,
   routeText,
-  vxlanDevice,
-  vxlanNeighbours,
-  vxlanTargets,
+  vxlanDeviceCommand,
+  vxlanFdbCommands,
+  vxlanNeighbourCommands,
   wireguardConfig,
 } from "./node_paths.ts";
 import type { PodNetworkMode } from "./pod_network_mode.ts";
@@ -38,12 +38,12 @@ test("a route is limited to the path MTU if that is below the link MTU", () => {
 
 test("VXLAN neighbour and FDB entries are derived from the peers' pod CIDRs", () => {
   const nodePath = nodePathOf({ ...route, mode: "vxlan" }, underlay);
-  const deviceCommand = vxlanDevice("198.51.100.2", "10.42.1.0/24");
+  const deviceCommand = vxlanDeviceCommand("198.51.100.2", "10.42.1.0/24");
   expect(deviceCommand).toStartWith("link add wherry-vxlan address 0a:58:0a:2a:01:00 type vxlan id 4242 dstport 4789");
-  expect(vxlanNeighbours([nodePath])).toEqual([
+  expect(vxlanNeighbourCommands([nodePath])).toEqual([
     "neigh replace 10.42.1.0 lladdr 0a:58:0a:2a:01:00 dev wherry-vxlan nud permanent",
   ]);
-  expect(vxlanTargets([nodePath])).toEqual([
+  expect(vxlanFdbCommands([nodePath])).toEqual([
     "fdb replace 0a:58:0a:2a:01:00 dev wherry-vxlan dst 198.51.100.2 self permanent",
   ]);
   expect(kernelRouteText(nodePath)).toBe("10.42.1.0/24 via 10.42.1.0");
@@ -78,7 +78,7 @@ test("an agent sends WireGuard keepalives, and its peers do not overwrite its le
     );
   const known = peersWithHandshake("agent=\t1790000000\nnew=\t0\nserver=\t1790000000\n");
   const hasEndpoint = (key: string, mayRoam: boolean) =>
-    wireguardConfig("k", [peer(key, mayRoam)], { known }).includes("Endpoint");
+    wireguardConfig("k", [peer(key, mayRoam)], { handshakenPeers: known }).includes("Endpoint");
   expect([hasEndpoint("agent=", true), hasEndpoint("new=", true), hasEndpoint("server=", false)]).toEqual([
     false,
     true,

@@ -74,7 +74,7 @@ export function kernelRouteText(nodePath: NodePath): string {
 }
 
 /** `ip -batch` commands that add a permanent neighbour entry for each peer, so that no ARP is needed. */
-export function vxlanNeighbours(nodePaths: readonly NodePath[]): string[] {
+export function vxlanNeighbourCommands(nodePaths: readonly NodePath[]): string[] {
   return nodePaths.map(
     (nodePath) =>
       `neigh replace ${tunnelAddress(nodePath)} lladdr ${macOf(tunnelAddress(nodePath))} dev ${vxlan.device} nud permanent`,
@@ -82,7 +82,7 @@ export function vxlanNeighbours(nodePaths: readonly NodePath[]): string[] {
 }
 
 /** `bridge -batch` commands that map each peer's MAC address to its node IP. */
-export function vxlanTargets(nodePaths: readonly NodePath[]): string[] {
+export function vxlanFdbCommands(nodePaths: readonly NodePath[]): string[] {
   return nodePaths.map(
     (nodePath) =>
       `fdb replace ${macOf(tunnelAddress(nodePath))} dev ${vxlan.device} dst ${nodePath.via} self permanent`,
@@ -90,7 +90,7 @@ export function vxlanTargets(nodePaths: readonly NodePath[]): string[] {
 }
 
 /** The `ip` command that creates this node's VXLAN device. */
-export function vxlanDevice(nodeIp: string, podCidr: string): string {
+export function vxlanDeviceCommand(nodeIp: string, podCidr: string): string {
   const mac = macOf(podCidr.replace(/\/.*/, ""));
   return `link add ${vxlan.device} address ${mac} type vxlan id ${vxlan.vni} dstport ${vxlan.port} local ${nodeIp} nolearning`;
 }
@@ -115,11 +115,11 @@ export function wireguardConfig(
   nodePaths: readonly NodePath[],
   {
     mayRoam = false,
-    known = new Set(),
-  }: { readonly mayRoam?: boolean | undefined; readonly known?: ReadonlySet<string> } = {},
+    handshakenPeers = new Set(),
+  }: { readonly mayRoam?: boolean | undefined; readonly handshakenPeers?: ReadonlySet<string> } = {},
 ): string {
   const peers = nodePaths.map(({ publicKey = "", podCidr, via, mayRoam: peerMayRoam }) => {
-    const endpoint = peerMayRoam && known.has(publicKey) ? "" : `Endpoint = ${via}:${wireguard.port}\n`;
+    const endpoint = peerMayRoam && handshakenPeers.has(publicKey) ? "" : `Endpoint = ${via}:${wireguard.port}\n`;
     const keepalive = mayRoam ? `PersistentKeepalive = ${keepaliveSeconds}\n` : "";
     return `[Peer]\nPublicKey = ${publicKey}\nAllowedIPs = ${podCidr}\n${endpoint}${keepalive}`;
   });

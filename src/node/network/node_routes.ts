@@ -18,10 +18,10 @@ export interface NodeRoutesOptions {
   readonly random: Random;
   readonly log: Log;
   readonly nodeName: string;
-  readonly own: LocalEndpoint;
+  readonly localEndpoint: LocalEndpoint;
   readonly mode: PodNetworkMode;
   /** Resolves when this node's pod network is set up. */
-  readonly prepared: () => Promise<unknown>;
+  readonly networkReady: () => Promise<unknown>;
 }
 
 const retryMs = 5000;
@@ -55,16 +55,16 @@ export function routesOf(
 
 /** Reconciles the routes to other nodes' pods with the Node objects. A failure is retried, and logged once. */
 export async function runNodeRoutes(options: NodeRoutesOptions, signal: AbortSignal): Promise<void> {
-  const { networkClient, podNetwork, clock, random, log, nodeName, own, mode, prepared } = options;
+  const { networkClient, podNetwork, clock, random, log, nodeName, localEndpoint, mode, networkReady } = options;
   const nodes = new Informer(nodeKind, { client: networkClient, clock, random, log });
   let wake = () => {};
   const onChange = () => wake();
   nodes.on({ add: onChange, update: onChange, delete: onChange });
   signal.addEventListener("abort", onChange, { once: true });
   const informerRun = nodes.run(signal);
-  await Promise.race([Promise.all([nodes.synced, prepared()]), informerRun]);
+  await Promise.race([Promise.all([nodes.synced, networkReady()]), informerRun]);
   let appliedRoutesJson = "none yet";
-  let resync: Timer | undefined;
+  let resyncTimer: Timer | undefined;
   let lastError = "";
   while (!signal.aborted) {
     const woken = new Promise<void>((resolve) => {
@@ -78,11 +78,11 @@ export async function runNodeRoutes(options: NodeRoutesOptions, signal: AbortSig
     }
     try {
       await publishSettings(options, routes, nodes.get(undefined, nodeName));
-      await podNetwork.setRoutes(routes, own);
+      await podNetwork.setRoutes(routes, localEndpoint);
       appliedRoutesJson = routesJson;
-      resync?.cancel();
+      resyncTimer?.cancel();
       if (routes.length > 0)
-        resync = clock.schedule(resyncMs, () => {
+        resyncTimer = clock.schedule(resyncMs, () => {
           appliedRoutesJson = "needs resync";
           wake();
         });
@@ -94,13 +94,13 @@ export async function runNodeRoutes(options: NodeRoutesOptions, signal: AbortSig
       await Promise.race([woken, sleep(clock, retryMs, signal)]);
     }
   }
-  resync?.cancel();
+  resyncTimer?.cancel();
   await informerRun;
 }
 
 /** Publishes this node's mode and WireGuard settings as annotations, so that other nodes can configure their side. */
 async function publishSettings(
-  { client, podNetwork, nodeName, mode, own }: NodeRoutesOptions,
+  { client, podNetwork, nodeName, mode, localEndpoint }: NodeRoutesOptions,
   routes: readonly NodeRoute[],
   node: Observed<Node> | undefined,
 ): Promise<void> {
@@ -108,7 +108,7 @@ async function publishSettings(
   const desiredAnnotations = {
     [modeAnnotation]: mode === "auto" ? undefined : mode,
     [keyAnnotation]: isEncrypted ? await podNetwork.publicKey() : undefined,
-    [roamingAnnotation]: isEncrypted && own.mayRoam ? "true" : undefined,
+    [roamingAnnotation]: isEncrypted && localEndpoint.mayRoam ? "true" : undefined,
   };
   const currentAnnotations = node?.metadata.annotations ?? {};
   const changedEntries = Object.entries(desiredAnnotations).filter(

@@ -20,7 +20,7 @@ const nodePorts = "30000-32767";
  * `to_neighbours` chain therefore SNATs two kinds of traffic for their pods to `nodeIp`: traffic from the host itself,
  * and traffic that is marked for masquerading (0x4000). It runs just before the proxy's own masquerade rule.
  */
-export function addressRules(
+export function natRules(
   { podCidr, clusterCidr }: NodeNetworkConfig,
   neighbours: readonly string[] = [],
   nodeIp?: string,

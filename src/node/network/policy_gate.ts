@@ -11,7 +11,7 @@ export interface PolicyGate {
    */
   waitUntilEnforced(pod: Observed<Pod>, address: string): Promise<void>;
   /** Called when the pod no longer has an IP. */
-  released(podUid: string): void;
+  releasePod(podUid: string): void;
   /**
    * Like `PodNetwork.restore`, for the policy rules. `rulesMayDiffer` is true if another process may have changed the
    * firewall rules.
@@ -22,6 +22,6 @@ export interface PolicyGate {
 /** For a node that does not enforce NetworkPolicies. */
 export const noPolicyGate: PolicyGate = {
   waitUntilEnforced: () => Promise.resolve(),
-  released: () => undefined,
+  releasePod: () => undefined,
   restore: () => Promise.resolve({ restored: [], problems: [] }),
 };

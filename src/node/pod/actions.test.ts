@@ -54,8 +54,8 @@ const input = (
 ): PlanInput => ({
   pod,
   observed: { sandboxes, containers },
-  probes: () => ({ started: true, ready: true }),
-  applied: () => ({}),
+  probeStateOf: () => ({ started: true, ready: true }),
+  appliedResources: () => ({}),
   backOffMs: () => 0,
   nowMs: 2000,
   ...changes,
@@ -190,7 +190,7 @@ describe("the plan for a pod", () => {
   test("holds main containers back until a sidecar has started", () => {
     const podWithSidecar = podOf({ initContainers: [{ name: "side", image: "nginx", restartPolicy: "Always" }] });
     const running = container({ id: "side", name: "side" });
-    const probeNotStarted = { probes: () => ({ started: false, ready: false }) };
+    const probeNotStarted = { probeStateOf: () => ({ started: false, ready: false }) };
     expect(plannedStarts(input(podWithSidecar, [sandbox()], [running], probeNotStarted))).toEqual([]);
     expect(plannedStarts(input(podWithSidecar, [sandbox()], [running]))).toEqual(["main/0"]);
     expect(
@@ -201,20 +201,24 @@ describe("the plan for a pod", () => {
   test("kills an older instance that is running beside a newer one", () => {
     const newerInstance = exited(1, { id: "c1", attempt: 1 });
     const plan = planPod(input(podOf(), [sandbox()], [container(), newerInstance], { backOffMs: () => 10_000 }));
-    expect(plan.kill).toMatchObject([{ id: "c0", replace: false }]);
+    expect(plan.kill).toMatchObject([{ id: "c0", mustRestart: false }]);
     expect(plan.backingOff).toEqual(["main"]);
     const inOldSandbox = container({ sandboxId: "old" });
     expect(planPod(input(podOf(), [sandbox()], [inOldSandbox, newerInstance])).kill).toEqual([]);
   });
 
   test("kills a container that fails its probe or whose image has changed", () => {
-    const livenessFailed = { probes: () => ({ started: true, ready: false, failed: { probe: "liveness" as const } }) };
+    const livenessFailed = {
+      probeStateOf: () => ({ started: true, ready: false, failed: { probe: "liveness" as const } }),
+    };
     expect(planPod(input(podOf(), [sandbox()], [container()], livenessFailed)).kill).toEqual([
-      { id: "c0", name: "main", message: "Container main failed liveness probe, will be restarted", replace: true },
+      { id: "c0", name: "main", message: "Container main failed liveness probe, will be restarted", mustRestart: true },
     ]);
     const withGrace = (terminationGracePeriodSeconds: number) => ({ terminationGracePeriodSeconds });
     const probed = { name: "main", image: "nginx", startupProbe: withGrace(5), livenessProbe: withGrace(7) };
-    const startupFailed = { probes: () => ({ started: false, ready: false, failed: { probe: "startup" as const } }) };
+    const startupFailed = {
+      probeStateOf: () => ({ started: false, ready: false, failed: { probe: "startup" as const } }),
+    };
     expect(
       planPod(input(podOf({ containers: [probed] }), [sandbox()], [container()], startupFailed)).kill,
     ).toMatchObject([{ graceSeconds: 5 }]);
@@ -229,7 +233,7 @@ describe("the plan for a pod", () => {
     const resizePolicy = [{ resourceName: "memory", restartPolicy: "RestartContainer" }];
     const pod = podOf({ containers: [{ name: "main", image: "nginx", resources, resizePolicy }] });
     const planAfter = (cpu: string, memory: string) =>
-      planPod(input(pod, [sandbox()], [container()], { applied: () => ({ requests: { cpu, memory } }) }));
+      planPod(input(pod, [sandbox()], [container()], { appliedResources: () => ({ requests: { cpu, memory } }) }));
     expect(planAfter("1", "2Gi")).toMatchObject({ kill: [], resize: [] });
     expect(planAfter("2", "2Gi")).toMatchObject({ kill: [], resize: [{ id: "c0", container: { resources } }] });
     const message = "Container main resize requires restart";
@@ -240,13 +244,13 @@ describe("the plan for a pod", () => {
     const onFailure = podOf({ restartPolicy: "OnFailure" });
     expect(plannedStarts(input(onFailure, [sandbox()], [exited(0, { replaced: true })]))).toEqual(["main/1"]);
     const never = podOf({ restartPolicy: "Never" });
-    const probes: PlanInput["probes"] = () => ({
+    const probes: PlanInput["probeStateOf"] = () => ({
       started: true,
       ready: false,
       failed: { probe: "liveness", message: "" },
     });
-    expect(planPod(input(never, [sandbox()], [container()], { probes })).kill).toMatchObject([
-      { message: "Container main failed liveness probe", replace: false },
+    expect(planPod(input(never, [sandbox()], [container()], { probeStateOf: probes })).kill).toMatchObject([
+      { message: "Container main failed liveness probe", mustRestart: false },
     ]);
   });
 
@@ -263,8 +267,8 @@ describe("the status of a pod", () => {
   const status = (planInput: PlanInput, changes: Partial<StatusInput> = {}) =>
     podStatus({
       ...planInput,
-      waiting: () => undefined,
-      crashLoopMs: () => undefined,
+      waitingState: () => undefined,
+      crashLoopDelayMs: () => undefined,
       terminationMessage: () => undefined,
       resize: { pending: undefined, errorMessage: undefined },
       podIp: "10.42.0.2",
@@ -297,7 +301,7 @@ describe("the status of a pod", () => {
   });
 
   test("reports CrashLoopBackOff during the back-off, with the last exit in lastState", () => {
-    const crashLoopStatus = status(input(podOf(), [sandbox()], [exited(2)]), { crashLoopMs: () => 20_000 });
+    const crashLoopStatus = status(input(podOf(), [sandbox()], [exited(2)]), { crashLoopDelayMs: () => 20_000 });
     expect(crashLoopStatus.phase).toBe("Running");
     expect(crashLoopStatus.containerStatuses?.[0]).toMatchObject({
       ready: false,

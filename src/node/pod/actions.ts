@@ -25,9 +25,9 @@ export interface ProbeState {
 export interface PlanInput {
   readonly pod: Observed<Pod>;
   readonly observed: PodObservation;
-  probes(container: ObservedContainer): ProbeState;
+  probeStateOf(container: ObservedContainer): ProbeState;
   /** The CPU and memory resources that the container currently has. */
-  applied(container: ObservedContainer): Resources;
+  appliedResources(container: ObservedContainer): Resources;
   /** Milliseconds until a container of this name that exited at `finishedAtMs` may be restarted. */
   backOffMs(name: string, finishedAtMs: number): number;
   /** Milliseconds since the epoch. */
@@ -37,7 +37,7 @@ export interface PlanInput {
 export interface ContainerStart {
   readonly container: AnyContainer;
   readonly attempt: number;
-  readonly init: boolean;
+  readonly isInit: boolean;
   /** Set for an ephemeral container. `target` names the container whose PID namespace it joins. */
   readonly ephemeral?: { readonly target?: string | undefined };
   /** For a restart, the time at which the previous instance exited. */
@@ -49,7 +49,7 @@ export interface ContainerKill {
   readonly name: string;
   readonly message: string;
   /** True if the container must be restarted regardless of its exit code. */
-  readonly replace: boolean;
+  readonly mustRestart: boolean;
   /** The failed probe's grace period, which overrides the pod's. */
   readonly graceSeconds?: number | bigint | undefined;
 }
@@ -107,10 +107,10 @@ export function runningSandbox(observed: PodObservation): ObservedSandbox | unde
 export function shouldRestart(
   pod: Observed<Pod>,
   container: AnyContainer,
-  init: boolean,
+  isInit: boolean,
   exited: ObservedContainer,
 ): boolean {
-  if (exited.replaced || (init && isSidecar(container))) return true;
+  if (exited.replaced || (isInit && isSidecar(container))) return true;
   if (exited.isFinal) return false;
   const code = exited.exitCode ?? 0;
   for (const rule of container.restartPolicyRules ?? []) {
@@ -120,7 +120,7 @@ export function shouldRestart(
   }
   const policy = container.restartPolicy ?? pod.spec.restartPolicy ?? "Always";
   if (policy === "Never") return false;
-  if (policy === "OnFailure" || init) return code !== 0;
+  if (policy === "OnFailure" || isInit) return code !== 0;
   return true;
 }
 
@@ -141,23 +141,23 @@ export function planPod(input: PlanInput): PodPlan {
    * Returns the start action for a container, or undefined if it must not start now. The init containers before it must
    * be done.
    */
-  const startOf = (container: AnyContainer, init: boolean): ContainerStart | undefined => {
+  const startOf = (container: AnyContainer, isInit: boolean): ContainerStart | undefined => {
     const [latest] = instancesOf(observed, container.name);
-    if (latest === undefined) return { container, attempt: 0, init };
+    if (latest === undefined) return { container, attempt: 0, isInit };
     const isInSandbox = sandbox !== undefined && latest.sandboxId === sandbox.id;
     if (isInSandbox && latest.state === "running") return undefined;
     // An earlier kubelet process created this container, but exited before starting it.
-    if (isInSandbox && latest.state === "created") return { container, attempt: latest.attempt, init };
+    if (isInSandbox && latest.state === "created") return { container, attempt: latest.attempt, isInit };
     if (latest.state === "created") {
       discard.push(latest.id);
-      return { container, attempt: latest.attempt, init };
+      return { container, attempt: latest.attempt, isInit };
     }
     const attempt = latest.attempt + 1;
     // In a new sandbox, all init containers run again. Their instances in the old sandbox are stopped.
-    if (!isInSandbox && init) return { container, attempt, init };
+    if (!isInSandbox && isInit) return { container, attempt, isInit };
     if (latest.state !== "exited")
-      return shouldRestart(pod, container, init, asKilled(latest)) ? { container, attempt, init } : undefined;
-    if (!shouldRestart(pod, container, init, latest)) return undefined;
+      return shouldRestart(pod, container, isInit, asKilled(latest)) ? { container, attempt, isInit } : undefined;
+    if (!shouldRestart(pod, container, isInit, latest)) return undefined;
     const finishedAtMs = latest.finishedAtMs ?? latest.createdAtMs;
     const waitMs = input.backOffMs(container.name, finishedAtMs);
     if (waitMs > 0) {
@@ -165,7 +165,7 @@ export function planPod(input: PlanInput): PodPlan {
       retryAfter(waitMs);
       return undefined;
     }
-    return { container, attempt, init, previousExitMs: finishedAtMs };
+    return { container, attempt, isInit, previousExitMs: finishedAtMs };
   };
 
   const initContainers = pod.spec.initContainers ?? [];
@@ -210,23 +210,24 @@ export function planPod(input: PlanInput): PodPlan {
             id,
             name,
             message: `Container ${name} has two running instances, stopping the older one`,
-            replace: false,
+            mustRestart: false,
           });
       if (latest === undefined || latest.state !== "running" || hasNoSandbox || latest.sandboxId !== sandbox.id)
         continue;
       const { id } = latest;
-      const failedProbe = input.probes(latest).failed;
+      const failedProbe = input.probeStateOf(latest).failed;
       if (failedProbe) {
-        const replace = shouldRestart(pod, container, initContainers.includes(container), asKilled(latest));
-        const message = `Container ${name} failed ${failedProbe.probe} probe${replace ? ", will be restarted" : ""}`;
+        const mustRestart = shouldRestart(pod, container, initContainers.includes(container), asKilled(latest));
+        const message = `Container ${name} failed ${failedProbe.probe} probe${mustRestart ? ", will be restarted" : ""}`;
         const graceSeconds = container[`${failedProbe.probe}Probe`]?.terminationGracePeriodSeconds;
-        kill.push({ id, name, message, replace, ...(graceSeconds === undefined ? {} : { graceSeconds }) });
+        kill.push({ id, name, message, mustRestart, ...(graceSeconds === undefined ? {} : { graceSeconds }) });
       } else if (latest.image !== container.image) {
         const message = `Container ${name} definition changed, will be restarted`;
-        kill.push({ id, name, message, replace: true });
-      } else if (!sameValue(input.applied(latest), container.resources)) {
+        kill.push({ id, name, message, mustRestart: true });
+      } else if (!sameValue(input.appliedResources(latest), container.resources)) {
         const message = `Container ${name} resize requires restart`;
-        if (resizeNeedsRestart(container, input.applied(latest))) kill.push({ id, name, message, replace: true });
+        if (resizeNeedsRestart(container, input.appliedResources(latest)))
+          kill.push({ id, name, message, mustRestart: true });
         else resize.push({ id, container });
       }
     }
@@ -262,7 +263,7 @@ function ephemeralStarts(pod: Observed<Pod>, observed: PodObservation, sandbox: 
     const [latest] = instancesOf(observed, container.name);
     const isNew = latest === undefined || (latest.state === "created" && latest.sandboxId === sandbox.id);
     const target = pod.spec.ephemeralContainers?.[at]?.targetContainerName;
-    return isNew ? [{ container, attempt: 0, init: false, ephemeral: { target } }] : [];
+    return isNew ? [{ container, attempt: 0, isInit: false, ephemeral: { target } }] : [];
   });
 }
 
@@ -308,11 +309,12 @@ function initStateOf(
   container: AnyContainer,
   observed: PodObservation,
   sandbox: ObservedSandbox,
-  input: Pick<PlanInput, "probes">,
+  input: Pick<PlanInput, "probeStateOf">,
 ): "absent" | "waiting" | "done" {
   const [latest] = instancesOf(observed, container.name);
   if (latest === undefined || latest.sandboxId !== sandbox.id) return "absent";
-  if (isSidecar(container)) return latest.state === "running" && input.probes(latest).started ? "done" : "waiting";
+  if (isSidecar(container))
+    return latest.state === "running" && input.probeStateOf(latest).started ? "done" : "waiting";
   return latest.state === "exited" && latest.exitCode === 0 ? "done" : "waiting";
 }
 
@@ -324,7 +326,7 @@ export function isInitialised(
   pod: Observed<Pod>,
   observed: PodObservation,
   sandbox: ObservedSandbox,
-  input: Pick<PlanInput, "probes">,
+  input: Pick<PlanInput, "probeStateOf">,
 ): boolean {
   const names = new Set(pod.spec.containers.map(({ name }) => name));
   if (observed.containers.some(({ sandboxId, name }) => sandboxId === sandbox.id && names.has(name))) return true;

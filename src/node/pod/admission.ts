@@ -36,7 +36,7 @@ export interface AdmissionInput {
   /** Undefined if the Node does not exist yet. The checks that need it are then skipped. */
   readonly node: Observed<Node> | undefined;
   /** The other admitted pods on this node. */
-  readonly neighbours: readonly AdmittedPod[];
+  readonly otherPods: readonly AdmittedPod[];
   readonly allocatable: Allocatable;
   /** Bytes by resource name. */
   readonly hugePages?: ReadonlyMap<string, number>;
@@ -47,7 +47,7 @@ export interface AdmissionInput {
 }
 
 export function admissionRejection(input: AdmissionInput): AdmissionRejection | undefined {
-  const { pod, node, neighbours } = input;
+  const { pod, node, otherPods } = input;
   const { spec } = pod;
   if (isRejectedByPressure(pod, input.pressures))
     return { reason: "Evicted", message: `The node had condition: [${input.pressures.join(" ")}]. ` };
@@ -66,8 +66,8 @@ export function admissionRejection(input: AdmissionInput): AdmissionRejection | 
   });
   if (node !== undefined && !matchesNodeSelection(spec, node))
     return predicateFailure("NodeAffinity", "node(s) didn't match Pod's node affinity/selector");
-  const neighbourSpecs = neighbours.map((one) => one.spec);
-  if (hostPortTaken(spec, neighbourSpecs))
+  const otherPodSpecs = otherPods.map((one) => one.spec);
+  if (hostPortTaken(spec, otherPodSpecs))
     return predicateFailure("NodePorts", "node(s) didn't have free ports for the requested pod ports");
   const isTainted = (node?.spec.taints ?? []).some(
     (taint) => taint.effect === "NoExecute" && !tolerates(spec.tolerations ?? [], taint),
@@ -98,17 +98,17 @@ function capacityOf(name: string, { node, hugePages, pluginResources }: Admissio
 }
 
 function resourceShortage(input: AdmissionInput): AdmissionRejection | undefined {
-  const { pod, neighbours, allocatable } = input;
+  const { pod, otherPods, allocatable } = input;
   const requests = podResourcesWithOverhead(pod.spec, "requests");
   const requestOf = (spec: DeepReadonly<PodSpec>, name: string) => {
     const quantity = podResourcesWithOverhead(spec, "requests").get(name);
     return quantity === undefined ? 0 : integerValue(quantity);
   };
   const storageOf = (spec: DeepReadonly<PodSpec>) => requestOf(spec, "ephemeral-storage");
-  const sum = (amountOf: (one: AdmittedPod) => number) => neighbours.reduce((total, one) => total + amountOf(one), 0);
+  const sum = (amountOf: (one: AdmittedPod) => number) => otherPods.reduce((total, one) => total + amountOf(one), 0);
   const [cpu, memory] = [requests.get("cpu"), requests.get("memory")];
   const amounts: readonly (readonly [name: string, requested: number, used: number, capacity: number])[] = [
-    ["pods", 1, neighbours.length, allocatable.pods],
+    ["pods", 1, otherPods.length, allocatable.pods],
     ["cpu", cpu ? milliValue(cpu) : 0, sum(({ allocation }) => allocation.cpuMillis), allocatable.cpuMillis],
     [
       "memory",

@@ -41,7 +41,7 @@ export interface AdmissionOptions {
 
 export class PodAdmitter {
   readonly #options: AdmissionOptions;
-  readonly #admitted = new Set<string>();
+  readonly #admittedUids = new Set<string>();
   #queue: Promise<unknown> = Promise.resolve();
 
   constructor(options: AdmissionOptions) {
@@ -50,11 +50,11 @@ export class PodAdmitter {
 
   /** Marks a pod as admitted without checks. Used for pods that were already running when the kubelet started. */
   markAdmitted(uid: string): void {
-    this.#admitted.add(uid);
+    this.#admittedUids.add(uid);
   }
 
   forget(uid: string): void {
-    this.#admitted.delete(uid);
+    this.#admittedUids.delete(uid);
   }
 
   /**
@@ -78,16 +78,16 @@ export class PodAdmitter {
       if (isStaticPod(pod)) return undefined;
       throw error;
     });
-    const neighbours = this.#options.pods().flatMap(({ metadata, spec, status }) => {
+    const otherPods = this.#options.pods().flatMap(({ metadata, spec, status }) => {
       const isTerminated = status.phase === "Succeeded" || status.phase === "Failed";
-      const usesCapacity = metadata.uid !== uid && this.#admitted.has(metadata.uid) && !isTerminated;
+      const usesCapacity = metadata.uid !== uid && this.#admittedUids.has(metadata.uid) && !isTerminated;
       return usesCapacity ? [{ spec, allocation: allocations.of(metadata.uid) }] : [];
     });
     const rejection = admissionRejection({
       pod,
       pressures: this.#options.pressures(),
       node,
-      neighbours,
+      otherPods,
       allocatable: allocatableOf(hostInfo, settings),
       hugePages: hugePagesOf(hostInfo),
       pluginResources: this.#options.pluginResources(),
@@ -95,7 +95,7 @@ export class PodAdmitter {
       hasAppArmor: hostInfo.hasAppArmor,
     });
     if (rejection !== undefined) return rejection;
-    this.#admitted.add(uid);
+    this.#admittedUids.add(uid);
     allocations.allocate(uid, podAllocation(pod.spec));
     return undefined;
   }

@@ -73,7 +73,7 @@ export class PodDirectory {
   #prepared: Promise<PreparedVolumes> | undefined;
   #reloading: Promise<EnvironmentSources> | undefined;
   /** True once the API has confirmed that no restore has put a hold on any of the pod's host paths. */
-  #hasCheckedPaths = false;
+  #hasCheckedPathHolds = false;
   /** How many volumes are prepared. */
   #preparedCount = 0;
   /** When the volumes are next compared with the API, on the monotonic clock. */
@@ -109,39 +109,39 @@ export class PodDirectory {
   }
 
   async #setUp(pod: Observed<Pod>, podIp: string): Promise<PreparedVolumes> {
-    const { context, root } = this.#podContext;
+    const { context, podDirectory } = this.#podContext;
     const { files, storage, hostInfo, dns } = context;
     this.#scheduleRefresh(pod);
     this.#writtenInputs = [];
     await waitForPredecessors(this.#podContext, pod);
     // Check for restore holds before setting up the volumes, because setup would create a missing host path as an empty
     // directory.
-    await (this.#hasCheckedPaths ? this.checkHolds(pod) : rejectHeldPaths(context.client, files, pod));
-    this.#hasCheckedPaths = true;
+    await (this.#hasCheckedPathHolds ? this.checkHolds(pod) : rejectHeldPaths(context.client, files, pod));
+    this.#hasCheckedPathHolds = true;
     const certificates = await this.#certificates.prepare(pod);
     const sources = {
-      ...(await readSources(context, pod, podIp, (projection) => this.#tokens.fetch(projection))),
+      ...(await readSources(context, pod, podIp, (currentPod) => this.#tokens.fetch(currentPod))),
       certificates,
     };
     const readAtMs = context.clock.monotonicMs();
     const volumeStorage = new Map<string, MountedStorage>();
     const resolver = resolvConf(pod, dns, await context.nodeResolvConf());
-    for (const warning of resolver.warnings) this.#podContext.event("Warning", "DNSConfigForming", warning);
+    for (const warning of resolver.warnings) this.#podContext.recordEvent("Warning", "DNSConfigForming", warning);
     const { namespace } = this.#podContext.identity;
     const serviceList = composeSettingsOf(pod)?.serviceHosts && (await context.client.list(serviceKind, { namespace }));
     const hosts =
       hostsFile(pod, podIp, hostInfo.hosts, dns.clusterDomain) +
       composeHosts(pod, { nodeIp: context.nodeIp, podIp }, serviceList?.items ?? []);
     await Promise.all([
-      files.writeFile(`${root}/etc-hosts`, encoder.encode(hosts), 0o644),
-      files.writeFile(`${root}/resolv.conf`, encoder.encode(resolver.text), 0o644),
+      files.writeFile(`${podDirectory}/etc-hosts`, encoder.encode(hosts), 0o644),
+      files.writeFile(`${podDirectory}/resolv.conf`, encoder.encode(resolver.text), 0o644),
       ...mountedVolumes(pod).map(async (volume) => {
         // Skip image volumes. Each container sets up its own, because a failed pull must be reported in that
         // container's status.
         if (volume.image !== undefined) return;
         const mounted = storage.handles(volume)
-          ? await storage.setUp(pod, volume, root, this.#podContext.starting)
-          : { path: await setUpVolume(context, root, volume, sources), readOnly: false };
+          ? await storage.setUp(pod, volume, podDirectory, this.#podContext.terminationSignal)
+          : { path: await setUpVolume(context, podDirectory, volume, sources), readOnly: false };
         volumeStorage.set(volume.name, mounted);
       }),
     ]);
@@ -155,8 +155,8 @@ export class PodDirectory {
   reload(pod: Observed<Pod>, podIp: string): Promise<EnvironmentSources> {
     // Containers that start together share one reload, so that they do not write the same volume concurrently.
     this.#reloading ??= (async () => {
-      const sources = await readSources(this.#podContext.context, pod, podIp, (projection) =>
-        this.#tokens.current(projection),
+      const sources = await readSources(this.#podContext.context, pod, podIp, (currentPod) =>
+        this.#tokens.current(currentPod),
       );
       await this.#update(pod, podIp, sources);
       return sources;
@@ -172,7 +172,7 @@ export class PodDirectory {
    * second. That is safe because the component that placed the hold stops the pod before touching the data.
    */
   async checkHolds(pod: Observed<Pod>): Promise<void> {
-    const { context, root } = this.#podContext;
+    const { context, podDirectory } = this.#podContext;
     const storageVolumes = mountedVolumes(pod).filter((volume) => context.storage.handles(volume));
     if (storageVolumes.length === 0 && !pod.spec.volumes?.some(({ hostPath }) => hostPath !== undefined)) return;
     const done = new AbortController();
@@ -181,7 +181,7 @@ export class PodDirectory {
     });
     const checks = Promise.all([
       hostPathCheck,
-      ...storageVolumes.map((volume) => context.storage.checkHold(pod, volume, root)),
+      ...storageVolumes.map((volume) => context.storage.checkHold(pod, volume, podDirectory)),
     ]);
     await Promise.race([checks, sleep(context.clock, holdCheckTimeoutMs, done.signal)]).finally(() => done.abort());
   }
@@ -191,7 +191,7 @@ export class PodDirectory {
    * files.
    */
   async #update(pod: Observed<Pod>, podIp: string, objects: EnvironmentSources): Promise<void> {
-    const { context, root } = this.#podContext;
+    const { context, podDirectory } = this.#podContext;
     const sources = { ...objects, certificates: await this.#certificates.sync(pod) };
     const apiVolumes = mountedVolumes(pod).filter(isFromApi);
     const inputs = volumeInputs(pod, podIp, apiVolumes, sources);
@@ -199,16 +199,16 @@ export class PodDirectory {
     this.#writtenInputs = [];
     let isComplete = true;
     for (const volume of apiVolumes)
-      await setUpVolume(context, root, volume, sources).catch((error: unknown) => {
+      await setUpVolume(context, podDirectory, volume, sources).catch((error: unknown) => {
         isComplete = false;
-        this.#report(error);
+        this.#reportVolumeError(error);
       });
     if (isComplete) this.#writtenInputs = inputs;
   }
 
-  #report(error: unknown): void {
+  #reportVolumeError(error: unknown): void {
     if (!(error instanceof VolumeError)) throw error;
-    this.#podContext.event("Warning", error.reason, error.message);
+    this.#podContext.recordEvent("Warning", error.reason, error.message);
   }
 
   /** Computes the mounts of one container instance, and creates the files and directories that they need. */
@@ -220,7 +220,7 @@ export class PodDirectory {
     env: readonly { readonly name: string; readonly value: string }[],
     supportsRecursiveReadOnly: boolean,
   ): Promise<Mount[]> {
-    const { context, root } = this.#podContext;
+    const { context, podDirectory } = this.#podContext;
     const { files } = context;
     const mounts = await Promise.all(
       volumeMounts(pod, container, volumeStorage, env, supportsRecursiveReadOnly).map(
@@ -229,12 +229,12 @@ export class PodDirectory {
           // Drop rslave if the source mount is private, because Docker would reject it. On a host without systemd, the
           // root mount is private.
           const mount =
-            propagation === "rslave" && !(await files.canFollowMounts(requestedMount.hostPath))
+            propagation === "rslave" && !(await files.receivesMountPropagation(requestedMount.hostPath))
               ? withoutPropagation
               : requestedMount;
           if (subPath === undefined) return mount;
           const name = container.volumeMounts?.[index]?.name;
-          const target = `${root}/volume-subpaths/${name}/${container.name}/${index}`;
+          const target = `${podDirectory}/volume-subpaths/${name}/${container.name}/${index}`;
           // An image volume's files are shared with other pods, so a missing subPath must not be created there.
           const isImage = pod.spec.volumes?.some((volume) => volume.name === name && volume.image !== undefined);
           if (isImage && (await files.kindOf(`${mount.hostPath}/${subPath}`)) === undefined)
@@ -251,14 +251,14 @@ export class PodDirectory {
     );
     const mountedPaths = new Set(mounts.map(({ containerPath }) => containerPath));
     const managedFiles: readonly [string, string][] = [
-      [`${root}/etc-hosts`, "/etc/hosts"],
-      [`${root}/resolv.conf`, "/etc/resolv.conf"],
+      [`${podDirectory}/etc-hosts`, "/etc/hosts"],
+      [`${podDirectory}/resolv.conf`, "/etc/resolv.conf"],
     ];
     for (const [hostPath, containerPath] of managedFiles)
       if (!mountedPaths.has(containerPath)) mounts.push({ hostPath, containerPath, readOnly: false });
     const messagePath = container.terminationMessagePath ?? "/dev/termination-log";
     if (messagePath !== "" && !mountedPaths.has(messagePath)) {
-      const hostPath = terminationFile(root, container.name, attempt);
+      const hostPath = terminationFile(podDirectory, container.name, attempt);
       await files.writeFile(hostPath, new Uint8Array(), 0o666);
       mounts.push({ hostPath, containerPath: messagePath, readOnly: false });
     }
@@ -271,23 +271,25 @@ export class PodDirectory {
    * volumes. Never throws: a volume whose source is gone or unreadable stays unchanged.
    */
   async refresh(pod: Observed<Pod>, podIp: string): Promise<number | undefined> {
-    const { context, root, log, starting } = this.#podContext;
+    const { context, podDirectory, log, terminationSignal } = this.#podContext;
     const apiVolumes = mountedVolumes(pod).filter(isFromApi);
     const storageVolumes = mountedVolumes(pod).filter((volume) => context.storage.handles(volume));
     if (apiVolumes.length + storageVolumes.length === 0) return undefined;
-    const leftMs = this.#refreshDueMs - context.clock.monotonicMs();
+    const remainingMs = this.#refreshDueMs - context.clock.monotonicMs();
     const { labels, annotations } = pod.metadata;
-    if (leftMs > 0 && sameValue(this.#refreshedMetadata, { labels, annotations })) return leftMs;
+    if (remainingMs > 0 && sameValue(this.#refreshedMetadata, { labels, annotations })) return remainingMs;
     this.#scheduleRefresh(pod);
     try {
       if (apiVolumes.length > 0)
         await this.#update(
           pod,
           podIp,
-          await readVolumeSources(context, pod, podIp, (projection) => this.#tokens.current(projection)),
+          await readVolumeSources(context, pod, podIp, (currentPod) => this.#tokens.current(currentPod)),
         );
       for (const volume of storageVolumes)
-        await context.storage.refresh(pod, volume, root, starting).catch((error: unknown) => this.#report(error));
+        await context.storage
+          .refresh(pod, volume, podDirectory, terminationSignal)
+          .catch((error: unknown) => this.#reportVolumeError(error));
     } catch (error) {
       log.warn("cannot update the pod's volumes; retrying", { error: describeError(error) });
     }
@@ -302,8 +304,8 @@ export class PodDirectory {
 
   /** Releases the pod's persistent and image volumes once no container is running. The pod's own files stay. */
   async release(): Promise<void> {
-    const { context, root, identity } = this.#podContext;
-    await context.storage.tearDown({ uid: identity.uid, root });
+    const { context, podDirectory, identity } = this.#podContext;
+    await context.storage.tearDown({ uid: identity.uid, podDirectory });
     await context.unpackedImages.release(identity.uid);
     this.#prepared = undefined;
   }
@@ -311,6 +313,6 @@ export class PodDirectory {
   async remove(): Promise<void> {
     await this.release();
     const { context, identity } = this.#podContext;
-    await context.directory.removePod(context.files, identity.uid);
+    await context.kubeletRoot.removePod(context.files, identity.uid);
   }
 }

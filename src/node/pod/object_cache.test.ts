@@ -19,7 +19,7 @@ const createCache = (get: (name: string) => ConfigMap) => {
 
 test("an object is fetched once and cached for ten seconds", async () => {
   const { clock, requested, recent } = createCache((name) => ({ metadata: { name } }));
-  const find = (name: string) => recent.find(configMapKind, "default", name);
+  const find = (name: string) => recent.getCached(configMapKind, "default", name);
   const [one, other] = await Promise.all([find("ca"), find("ca")]);
   expect(one).toBe(other);
   await clock.advance(9999);
@@ -34,13 +34,13 @@ test("a missing object is cached, but a failed request is not", async () => {
     throw notFound(configMapKind, name);
   });
   for (let times = 0; times < 2; times++)
-    expect(await missing.recent.find(configMapKind, "default", "ca")).toBeUndefined();
+    expect(await missing.recent.getCached(configMapKind, "default", "ca")).toBeUndefined();
   expect(missing.requested).toHaveLength(1);
 
   const unavailable = createCache(() => {
     throw new StatusError(503, "ServiceUnavailable", "no quorum");
   });
   for (let times = 0; times < 2; times++)
-    await expect(unavailable.recent.find(configMapKind, "default", "ca")).rejects.toThrow("no quorum");
+    await expect(unavailable.recent.getCached(configMapKind, "default", "ca")).rejects.toThrow("no quorum");
   expect(unavailable.requested).toHaveLength(2);
 });

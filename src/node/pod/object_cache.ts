@@ -28,15 +28,15 @@ export class ObjectCache {
    * Returns an object from the cache or the API, or undefined if it does not exist. Throws StatusError if the API is
    * unavailable; failures are not cached.
    */
-  find<T extends KubeObject>(kind: Kind<T>, namespace: string, name: string): Promise<Observed<T> | undefined> {
+  getCached<T extends KubeObject>(kind: Kind<T>, namespace: string, name: string): Promise<Observed<T> | undefined> {
     this.#expire();
     const cached = this.#entries.get(keyOf(kind, namespace, name));
     if (cached !== undefined) return cached.object as Promise<Observed<T> | undefined>;
-    return this.fetch(kind, namespace, name);
+    return this.getFresh(kind, namespace, name);
   }
 
-  /** Like `find`, but always reads from the API. Later calls of `find` never return an older version. */
-  fetch<T extends KubeObject>(kind: Kind<T>, namespace: string, name: string): Promise<Observed<T> | undefined> {
+  /** Like `getCached`, but always reads from the API. Later calls of `getCached` never return an older version. */
+  getFresh<T extends KubeObject>(kind: Kind<T>, namespace: string, name: string): Promise<Observed<T> | undefined> {
     this.#expire();
     const key = keyOf(kind, namespace, name);
     const object = findObject(this.#client, kind, namespace, name);

@@ -18,25 +18,25 @@ const pollMs = 100;
  * Throws if this pod is terminated meanwhile.
  */
 export async function waitForPredecessors(podContext: PodContext, pod: Observed<Pod>): Promise<void> {
-  const { context, starting } = podContext;
+  const { context, terminationSignal } = podContext;
   const { labels, namespace, uid } = pod.metadata;
-  const data = labels?.[composeProjectLabel] === undefined ? [] : writableData(pod.spec);
+  const writableVolumes = labels?.[composeProjectLabel] === undefined ? [] : writableData(pod.spec);
   // Do not wait if this pod already has containers, because they have been running alongside the terminating pod.
-  if (data.length === 0 || context.observed.of(uid).containers.length > 0) return;
+  if (writableVolumes.length === 0 || context.runtimeCache.forPod(uid).containers.length > 0) return;
   const isPredecessor = ({ metadata, spec }: Observed<Pod>) =>
     metadata.namespace === namespace &&
-    sharesData(writableData(spec), data) &&
-    context.observed.of(metadata.uid).containers.some(({ state }) => state === "running");
+    sharesData(writableData(spec), writableVolumes) &&
+    context.runtimeCache.forPod(metadata.uid).containers.some(({ state }) => state === "running");
   let predecessor = context.terminatingPods().find(isPredecessor);
   if (predecessor !== undefined)
-    podContext.event(
+    podContext.recordEvent(
       "Normal",
       "WaitingForData",
       `Waiting until the pod ${predecessor.metadata.name} stops using its data`,
     );
   while (predecessor !== undefined) {
-    await sleep(context.clock, pollMs, starting);
-    if (starting.aborted) return podContext.cancelled;
+    await sleep(context.clock, pollMs, terminationSignal);
+    if (terminationSignal.aborted) return podContext.rejectsOnTermination;
     predecessor = context.terminatingPods().find(isPredecessor);
   }
 }

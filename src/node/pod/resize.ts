@@ -44,7 +44,7 @@ export function resizeNeedsRestart({ resources, resizePolicy = [] }: AnyContaine
 }
 
 /** The resources that the node allocates to a pod, which differ from its spec while a resize is pending. */
-export interface Grant {
+export interface ResourceGrant {
   /** The pod with the resources that its containers are allocated. */
   readonly pod: Observed<Pod>;
   /**
@@ -57,9 +57,9 @@ export interface Grant {
 export interface NodeCapacity {
   readonly allocatable: PodAllocation;
   /** This pod's current allocation. */
-  readonly own: PodAllocation;
+  readonly podAllocated: PodAllocation;
   /** The sum of the other pods' allocations. */
-  readonly others: PodAllocation;
+  readonly otherPodsAllocated: PodAllocation;
 }
 
 /**
@@ -70,7 +70,7 @@ export function grantResources(
   pod: Observed<Pod>,
   applied: (name: string) => Resources | undefined,
   nodeCapacity: NodeCapacity,
-): Grant {
+): ResourceGrant {
   const { spec } = pod;
   const isResized = ({ name, resources }: AnyContainer) => {
     const appliedResources = applied(name);
@@ -108,7 +108,10 @@ export function podAllocation(spec: DeepReadonly<PodSpec>): PodAllocation {
 }
 
 /** Returns why the desired allocation does not fit, or undefined if it fits. The messages match Kubernetes'. */
-function resizeShortage(desired: PodAllocation, { allocatable, own, others }: NodeCapacity): Grant["pending"] {
+function resizeShortage(
+  desired: PodAllocation,
+  { allocatable, podAllocated, otherPodsAllocated }: NodeCapacity,
+): ResourceGrant["pending"] {
   for (const [name, field] of [
     ["memory", "memoryBytes"],
     ["cpu", "cpuMillis"],
@@ -122,9 +125,9 @@ function resizeShortage(desired: PodAllocation, { allocatable, own, others }: No
     ["cpu", "cpuMillis"],
     ["memory", "memoryBytes"],
   ] as const) {
-    const [requested, used, capacity] = [desired[field], others[field], allocatable[field]];
+    const [requested, used, capacity] = [desired[field], otherPodsAllocated[field], allocatable[field]];
     // A pod keeps its existing allocation, even if other pods have overcommitted the node since.
-    if (requested <= own[field] || requested <= capacity - used) continue;
+    if (requested <= podAllocated[field] || requested <= capacity - used) continue;
     const amounts = `requested: ${requested}, used: ${used}, capacity: ${capacity}`;
     return { reason: "Deferred", message: `Node didn't have enough resource: ${name}, ${amounts}` };
   }

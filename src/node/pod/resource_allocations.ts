@@ -51,11 +51,11 @@ export class ResourceAllocations {
     this.#allocations.delete(uid);
   }
 
-  wait(uid: string, waiter: ResizeWaiter): void {
+  addResizeWaiter(uid: string, waiter: ResizeWaiter): void {
     if (!this.#waiting.has(uid)) this.#waiting.set(uid, waiter);
   }
 
-  cancelWait(uid: string): void {
+  removeResizeWaiter(uid: string): void {
     this.#waiting.delete(uid);
   }
 }

@@ -38,10 +38,10 @@ test("an exit is seen promptly, even if Docker's event arrives before its list i
       },
       clock,
       log,
-      changed: () => {
-        observedState = cache.of(pod.uid).containers[0]?.state;
+      onPodChanged: () => {
+        observedState = cache.forPod(pod.uid).containers[0]?.state;
       },
-      availability: () => undefined,
+      onReachabilityChanged: () => undefined,
     });
     cache.run(signal);
     await clock.advance(500);
@@ -71,7 +71,13 @@ test("an idle runtime is rarely listed, but a missed exit event and an outage ar
     const availability = (reachable: boolean) => {
       isReachable = reachable;
     };
-    const cache = new RuntimeCache({ runtime: { list, ping, events }, clock, log, changed() {}, availability });
+    const cache = new RuntimeCache({
+      runtime: { list, ping, events },
+      clock,
+      log,
+      onPodChanged() {},
+      onReachabilityChanged: availability,
+    });
     cache.run(signal);
     await clock.advance(605_000);
     expect(listCount).toBeWithin(5, 8);
@@ -98,7 +104,7 @@ test("a container start event triggers a list call, unless a pod worker refreshe
       await sleep(clock, 60_000, signal);
     }
     const runtime = { list, events, ping: async () => undefined };
-    const cache = new RuntimeCache({ runtime, clock, log, changed() {}, availability() {} });
+    const cache = new RuntimeCache({ runtime, clock, log, onPodChanged() {}, onReachabilityChanged() {} });
     cache.run(signal);
     await clock.advance(1200);
     const before = listCount;
@@ -122,7 +128,13 @@ test("concurrent refreshes share one filtered list, and a failure forces a full 
       return { sandboxes: [], containers: uids.map((uid) => ({ ...container("running"), pod: { ...pod, uid } })) };
     };
     const runtime = { list, async *events() {}, ping: async () => undefined };
-    const cache = new RuntimeCache({ runtime, clock, log, changed: (uid) => changed.push(uid), availability() {} });
+    const cache = new RuntimeCache({
+      runtime,
+      clock,
+      log,
+      onPodChanged: (uid) => changed.push(uid),
+      onReachabilityChanged() {},
+    });
     await cache.refresh("a");
     [running, changed.length] = [["a"], 0];
     await Promise.all(["a", "b", "c"].map((uid) => cache.refresh(uid)));

@@ -14,9 +14,9 @@ export interface RuntimeCacheOptions {
   readonly clock: Clock;
   readonly log: Log;
   /** Called when a sandbox or container of this pod has changed. */
-  changed(podUid: string): void;
+  onPodChanged(podUid: string): void;
   /** Called after the first list, and whenever the runtime becomes unreachable or reachable again. */
-  availability(reachable: boolean, reason: string): void;
+  onReachabilityChanged(reachable: boolean, reason: string): void;
 }
 
 type ListResult = Awaited<ReturnType<ContainerRuntime["list"]>>;
@@ -62,7 +62,7 @@ export class RuntimeCache {
     this.#options = options;
   }
 
-  of(podUid: string): PodObservation {
+  forPod(podUid: string): PodObservation {
     return this.#entries.get(podUid)?.observation ?? emptyObservation;
   }
 
@@ -118,9 +118,9 @@ export class RuntimeCache {
   }
 
   async #list(scope: Scope): Promise<void> {
-    const { runtime, changed, clock } = this.#options;
+    const { runtime, onPodChanged, clock } = this.#options;
     this.#lastUnchangedListMs = undefined;
-    this.#cancelDeferred(scope);
+    this.#cancelRefreshTimers(scope);
     let listed: Map<string, Entry>;
     try {
       listed = groupByPod(await runtime.list(scope === "all" ? undefined : [...scope]));
@@ -131,35 +131,35 @@ export class RuntimeCache {
     const changedUids: string[] = [];
     for (const uid of scope === "all" ? new Set([...this.#entries.keys(), ...listed.keys()]) : scope) {
       const entry = listed.get(uid);
-      if (!isSame(this.of(uid), entry?.observation ?? emptyObservation)) changedUids.push(uid);
+      if (!isSame(this.forPod(uid), entry?.observation ?? emptyObservation)) changedUids.push(uid);
       if (entry === undefined) this.#entries.delete(uid);
       else this.#entries.set(uid, entry);
     }
     this.#setReachable(true, "");
     if (scope === "all" && changedUids.length === 0) this.#lastUnchangedListMs = clock.monotonicMs();
-    for (const uid of changedUids) changed(uid);
+    for (const uid of changedUids) onPodChanged(uid);
   }
 
   #setReachable(reachable: boolean, reason: string): void {
     if (reachable === this.#reachable) return;
     this.#reachable = reachable;
-    this.#options.availability(reachable, reason);
+    this.#options.onReachabilityChanged(reachable, reason);
   }
 
   /** Watches the runtime until `signal` is aborted. Never throws. */
   async run(signal: AbortSignal): Promise<void> {
-    await Promise.all([this.#followEvents(signal), this.#poll(signal)]);
-    this.#cancelDeferred("all");
+    await Promise.all([this.#watchEvents(signal), this.#poll(signal)]);
+    this.#cancelRefreshTimers("all");
   }
 
-  #cancelDeferred(scope: Scope): void {
+  #cancelRefreshTimers(scope: Scope): void {
     for (const uid of scope === "all" ? this.#refreshTimers.keys() : scope) {
       this.#refreshTimers.get(uid)?.cancel();
       this.#refreshTimers.delete(uid);
     }
   }
 
-  async #followEvents(signal: AbortSignal): Promise<void> {
+  async #watchEvents(signal: AbortSignal): Promise<void> {
     const { runtime, clock, log } = this.#options;
     try {
       for await (const { type, podUid, containerId } of runtime.events(signal)) {

@@ -53,7 +53,7 @@ test("a gVisor pod's network is reattached only when its container restarts", as
   await node.until(() => node.containers().includes("web/1 running"), "the restart");
   expect(attach).toHaveBeenCalled();
 
-  await node.debug("p", { name: "second", image: "busybox" });
+  await node.addEphemeralContainer("p", { name: "second", image: "busybox" });
   await waitForEvent("p", /one container at a time/);
   expect(node.containers()).toEqual(["web/0 exited", "web/1 running"]);
 });

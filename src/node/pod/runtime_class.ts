@@ -56,8 +56,8 @@ export async function addressState(
  */
 export async function ensurePodAddress(podContext: PodContext, pod: Observed<Pod>): Promise<void> {
   if (!pod.spec.runtimeClassName) return;
-  const { observed, podNetwork } = podContext.context;
-  await observed.refresh(podContext.identity.uid);
+  const { runtimeCache, podNetwork } = podContext.context;
+  await runtimeCache.refresh(podContext.identity.uid);
   const sandbox = runningSandbox(podContext.observation());
   const state = await addressState(podContext, sandbox);
   if (state === "lost") await podNetwork.attach(podContext.identity.uid, sandbox?.pid ?? 0, sandbox?.podAddress ?? "");

@@ -29,16 +29,16 @@ export class PodSandboxes {
 
   async create(pod: Observed<Pod>, attempt: number): Promise<CreatedSandbox> {
     const { context, identity } = this.#podContext;
-    const { runtime, addresses, nodeIp } = context;
+    const { runtime, ipAllocator, nodeIp } = context;
     try {
-      const address = pod.spec.hostNetwork ? undefined : addresses.allocate(identity.uid);
+      const address = pod.spec.hostNetwork ? undefined : ipAllocator.allocate(identity.uid);
       const podIp = address?.split("/")[0] ?? nodeIp;
       const config = sandboxConfig(pod, attempt, address, context.dns.clusterDomain);
       const labels = { ...config.labels, ...(await this.#handlerLabel(pod)) };
       const id = await this.#podContext.queueStart(() => runtime.createPodSandbox({ ...config, labels }));
       return { id, podIp, ready: this.#startAndAttach(id, address) };
     } catch (error) {
-      addresses.free(identity.uid);
+      ipAllocator.free(identity.uid);
       this.#reportFailure(error);
       throw error;
     }
@@ -60,9 +60,9 @@ export class PodSandboxes {
   }
 
   async #startAndAttach(id: string, address: string | undefined): Promise<void> {
-    const { context, cancelled } = this.#podContext;
+    const { context, rejectsOnTermination } = this.#podContext;
     try {
-      const network = Promise.race([context.networkReady(), cancelled]);
+      const network = Promise.race([context.networkReady(), rejectsOnTermination]);
       const [{ pid }] = await Promise.all([
         this.#podContext.queueStart(() => context.runtime.startPodSandbox(id)),
         network,
@@ -76,16 +76,16 @@ export class PodSandboxes {
 
   /** Attaches the sandbox to the pod network. `address` is undefined for a host-network pod. */
   async attach(sandboxId: string, pid: number, address: string | undefined): Promise<void> {
-    const { context, identity, cancelled } = this.#podContext;
+    const { context, identity, rejectsOnTermination } = this.#podContext;
     if (address !== undefined) {
-      await Promise.race([context.networkReady(), cancelled]);
+      await Promise.race([context.networkReady(), rejectsOnTermination]);
       const { pod } = this.#podContext;
       const policiesEnforced = pod && context.policies.waitUntilEnforced(pod, address.split("/")[0] ?? address);
       // Only a new sandbox waits for the NetworkPolicy rules. If containers have already run in the sandbox, the kernel
       // still has the rules, so a restart need not wait for the API.
       const { containers } = this.#podContext.observation();
       const hasRun = containers.some((one) => one.sandboxId === sandboxId && one.state !== "created");
-      if (!hasRun) await Promise.race([policiesEnforced, cancelled]);
+      if (!hasRun) await Promise.race([policiesEnforced, rejectsOnTermination]);
       // Do not reattach while a runtime with its own network stack, such as gVisor, is using the veth, because
       // reattaching would replace the veth.
       const sandbox = this.#podContext.observation().sandboxes.find(({ id }) => id === sandboxId);
@@ -102,12 +102,12 @@ export class PodSandboxes {
     const { sandboxes } = this.#podContext.observation();
     if (sandboxes.some(({ id, state }) => state === "running" && !ids.includes(id))) return;
     await context.podNetwork.detach(identity.uid);
-    context.policies.released(identity.uid);
-    context.addresses.free(identity.uid);
+    context.policies.releasePod(identity.uid);
+    context.ipAllocator.free(identity.uid);
   }
 
   #reportFailure(error: unknown): void {
     const text = `Failed to create pod sandbox: ${describeError(error)}`;
-    this.#podContext.event("Warning", "FailedCreatePodSandBox", text);
+    this.#podContext.recordEvent("Warning", "FailedCreatePodSandBox", text);
   }
 }

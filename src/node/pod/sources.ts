@@ -15,7 +15,7 @@ import { findObject, type ObjectCache } from "./object_cache.ts";
 
 export interface SourcesOptions {
   readonly client: Client;
-  readonly recent: ObjectCache;
+  readonly objectCache: ObjectCache;
   readonly nodeIp: string;
   readonly allocatable: EnvironmentSources["allocatable"];
 }
@@ -61,7 +61,7 @@ export async function readSources(
     // A static pod must start even if the API is unavailable.
     if (!isStaticPod(pod)) throw error;
   });
-  const read: FindObject = (kind, objectNamespace, name) => options.recent.fetch(kind, objectNamespace, name);
+  const read: FindObject = (kind, objectNamespace, name) => options.objectCache.getFresh(kind, objectNamespace, name);
   const [sources] = await Promise.all([sourcesOf(options, read, pod, podIp, references, fetchTokens), servicesRead]);
   return { ...sources, services };
 }
@@ -74,7 +74,7 @@ export async function readVolumeSources(
   fetchTokens: (pod: Observed<Pod>) => Promise<EnvironmentSources["token"]>,
 ): Promise<EnvironmentSources> {
   const references = [volumeReferences(pod.spec.volumes ?? [])];
-  const read: FindObject = (kind, namespace, name) => options.recent.find(kind, namespace, name);
+  const read: FindObject = (kind, namespace, name) => options.objectCache.getCached(kind, namespace, name);
   return { ...(await sourcesOf(options, read, pod, podIp, references, fetchTokens)), services: [] };
 }
 

@@ -23,17 +23,17 @@ export const concurrentStarts = (cpus: number) => 2 * cpus + 2;
 
 export class StartQueue {
   readonly #clock: Clock;
-  readonly #slots: number;
-  #running = 0;
+  readonly #slotCount: number;
+  #runningCount = 0;
   #lastTicket = 0;
   /** The waiting steps, sorted by ticket, so that a partly started pod runs its next step before later pods. */
   readonly #waiting: { readonly ticket: number; readonly begin: () => void }[] = [];
   /** The durations of the latest successful steps. The initial value assumes a slow host. */
-  #recentMs = [minSlotMs];
+  #recentDurationsMs = [minSlotMs];
 
   constructor(clock: Clock, concurrency: number) {
     this.#clock = clock;
-    this.#slots = concurrency;
+    this.#slotCount = concurrency;
   }
 
   /** Returns a pod's position in the queue, which applies to all of its steps. */
@@ -43,26 +43,26 @@ export class StartQueue {
 
   /** Runs one step of a start as soon as a slot is free. */
   async run<T>(ticket: number, step: () => Promise<T>): Promise<T> {
-    if (this.#running >= this.#slots) await this.#wait(ticket);
-    else this.#running++;
+    if (this.#runningCount >= this.#slotCount) await this.#wait(ticket);
+    else this.#runningCount++;
     const beganMs = this.#clock.monotonicMs();
     const elapsedMs = () => this.#clock.monotonicMs() - beganMs;
     let hasSlot = true;
     const release = () => {
       if (!hasSlot) return;
       hasSlot = false;
-      if (this.#waiting.length === 0) this.#running--;
+      if (this.#waiting.length === 0) this.#runningCount--;
       // Hand the slot over on the next tick, so that this pod can first queue its next step ahead of the waiting pods.
       else this.#clock.schedule(0, () => this.#handOver());
     };
     const releaseIfHung = () => {
-      if (elapsedMs() >= hungFactor * Math.max(...this.#recentMs)) release();
+      if (elapsedMs() >= hungFactor * Math.max(...this.#recentDurationsMs)) release();
       else timer = this.#clock.schedule(minSlotMs, releaseIfHung);
     };
     let timer: Timer = this.#clock.schedule(minSlotMs, releaseIfHung);
     try {
       const result = await step();
-      this.#recentMs = [...this.#recentMs, elapsedMs()].slice(-recentSteps);
+      this.#recentDurationsMs = [...this.#recentDurationsMs, elapsedMs()].slice(-recentSteps);
       return result;
     } finally {
       timer.cancel();
@@ -72,7 +72,7 @@ export class StartQueue {
 
   #handOver(): void {
     const next = this.#waiting.shift();
-    if (next === undefined) this.#running--;
+    if (next === undefined) this.#runningCount--;
     else next.begin();
   }
 

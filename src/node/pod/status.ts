@@ -22,7 +22,7 @@ import {
   runningSandbox,
   shouldRestart,
 } from "./actions.ts";
-import type { Grant, Resources } from "./resize.ts";
+import type { ResourceGrant, Resources } from "./resize.ts";
 
 export interface Waiting {
   readonly reason: string;
@@ -31,15 +31,18 @@ export interface Waiting {
 
 export interface StatusInput extends Omit<PlanInput, "backOffMs"> {
   /** Why the container's last start attempt did not succeed, such as ImagePullBackOff. */
-  waiting(name: string): Waiting | undefined;
+  waitingState(name: string): Waiting | undefined;
   /** The back-off delay of an exited container in milliseconds, or undefined if it is not in back-off. */
-  crashLoopMs(name: string): number | undefined;
+  crashLoopDelayMs(name: string): number | undefined;
   /** The text that the container wrote to its terminationMessagePath. */
   terminationMessage(containerId: string): string | undefined;
   /**
    * Why a resize has not been applied: it does not fit on the node (`pending`), or Docker rejected it (`errorMessage`).
    */
-  readonly resize: { readonly pending: Grant["pending"] | undefined; readonly errorMessage: string | undefined };
+  readonly resize: {
+    readonly pending: ResourceGrant["pending"] | undefined;
+    readonly errorMessage: string | undefined;
+  };
   readonly podIp: string | undefined;
   readonly nodeIp: string;
   /** True if the pod is terminating or has terminated, so no container restarts. */
@@ -116,7 +119,7 @@ function settingsOf(
   };
 }
 
-function containerStatus(input: StatusInput, container: AnyContainer, init: boolean): ContainerStatus {
+function containerStatus(input: StatusInput, container: AnyContainer, isInit: boolean): ContainerStatus {
   const { pod, observed } = input;
   const [latest, previous] = instancesOf(observed, container.name);
   const messageOf = (one: ObservedContainer) => input.terminationMessage(one.id);
@@ -129,16 +132,16 @@ function containerStatus(input: StatusInput, container: AnyContainer, init: bool
     imageID: latest ? `docker://${latest.imageId}` : "",
     restartCount: latest?.attempt ?? 0,
     ...(requests ? { allocatedResources: { ...requests } } : {}),
-    resources: copyRequirements(latest?.state === "running" ? input.applied(latest) : container.resources),
+    resources: copyRequirements(latest?.state === "running" ? input.appliedResources(latest) : container.resources),
     ...(latest ? { containerID: containerId(latest) } : {}),
     ...settingsOf(input, container, latest),
   };
-  const startProblem = input.waiting(container.name);
+  const startProblem = input.waitingState(container.name);
   if (latest?.state === "running") {
-    const probes = input.probes(latest);
+    const probes = input.probeStateOf(latest);
     return {
       ...base,
-      ready: init && !isSidecar(container) ? false : probes.ready,
+      ready: isInit && !isSidecar(container) ? false : probes.ready,
       started: probes.started,
       state: { running: { startedAt: rfc3339(latest.startedAtMs ?? latest.createdAtMs) } },
       ...lastStateOf(previous),
@@ -146,7 +149,7 @@ function containerStatus(input: StatusInput, container: AnyContainer, init: bool
   }
   if (latest?.state === "exited") {
     const terminatedState = terminatedStateOf(latest, messageOf(latest));
-    const isCompletedInit = init && !isSidecar(container) && latest.exitCode === 0;
+    const isCompletedInit = isInit && !isSidecar(container) && latest.exitCode === 0;
     const waitingStatus = (waiting: Waiting) => ({
       ...base,
       ready: false,
@@ -154,9 +157,9 @@ function containerStatus(input: StatusInput, container: AnyContainer, init: bool
       state: { waiting: { reason: waiting.reason, ...(waiting.message ? { message: waiting.message } : {}) } },
       lastState: terminatedState,
     });
-    const willRestart = !input.isTerminating && !isCompletedInit && shouldRestart(pod, container, init, latest);
+    const willRestart = !input.isTerminating && !isCompletedInit && shouldRestart(pod, container, isInit, latest);
     if (willRestart && startProblem) return waitingStatus(startProblem);
-    const delayMs = input.crashLoopMs(container.name);
+    const delayMs = input.crashLoopDelayMs(container.name);
     if (willRestart && delayMs !== undefined) {
       const { metadata } = pod;
       const containerRef = `${container.name} pod=${metadata.name}_${metadata.namespace}(${metadata.uid})`;
@@ -169,7 +172,7 @@ function containerStatus(input: StatusInput, container: AnyContainer, init: bool
     }
     // If the restart policy forbids this restart, the kubelet killed the container to replace it. Report it as waiting,
     // because the API does not allow a terminated container to restart against its policy.
-    const isFinalByPolicy = !shouldRestart(pod, container, init, { ...latest, replaced: false });
+    const isFinalByPolicy = !shouldRestart(pod, container, isInit, { ...latest, replaced: false });
     if (willRestart && isFinalByPolicy) return waitingStatus({ reason: "ContainerCreating" });
     return { ...base, ready: isCompletedInit, started: false, state: terminatedState, ...lastStateOf(previous) };
   }
@@ -186,7 +189,7 @@ function containerStatus(input: StatusInput, container: AnyContainer, init: bool
   };
 }
 
-function phaseOf(input: StatusInput, main: readonly ContainerStatus[], initialised: boolean): string {
+function phaseOf(input: StatusInput, mainStatuses: readonly ContainerStatus[], initialised: boolean): string {
   const { pod, observed } = input;
   const previousPhase = pod.status.phase;
   if (previousPhase === "Succeeded" || previousPhase === "Failed") return previousPhase;
@@ -199,20 +202,20 @@ function phaseOf(input: StatusInput, main: readonly ContainerStatus[], initialis
   const completion = sidecarsStopped ? completionOf(pod, observed) : "running";
   if (completion === "failed") return "Failed";
   if (completion === "succeeded") return "Succeeded";
-  if (sidecarsStopped && input.isTerminating && main.every(({ state }) => state?.terminated !== undefined))
-    return main.some(({ state }) => state?.terminated?.exitCode !== 0) ? "Failed" : "Succeeded";
-  if (!initialised && !main.some(({ lastState, state }) => lastState?.terminated || state?.terminated))
+  if (sidecarsStopped && input.isTerminating && mainStatuses.every(({ state }) => state?.terminated !== undefined))
+    return mainStatuses.some(({ state }) => state?.terminated?.exitCode !== 0) ? "Failed" : "Succeeded";
+  if (!initialised && !mainStatuses.some(({ lastState, state }) => lastState?.terminated || state?.terminated))
     return "Pending";
-  const hasUnstartedContainer = main.some(
+  const hasUnstartedContainer = mainStatuses.some(
     ({ state, lastState }) => state?.waiting !== undefined && lastState?.terminated === undefined,
   );
   return hasUnstartedContainer ? "Pending" : "Running";
 }
 
-function isResizing({ pod, observed, applied }: StatusInput): boolean {
+function isResizing({ pod, observed, appliedResources }: StatusInput): boolean {
   return [...(pod.spec.initContainers ?? []), ...pod.spec.containers].some(({ name, resources }) => {
     const [latest] = instancesOf(observed, name);
-    return latest?.state === "running" && !sameValue(applied(latest), resources);
+    return latest?.state === "running" && !sameValue(appliedResources(latest), resources);
   });
 }
 

@@ -31,10 +31,15 @@ export const dockerSysctls = ["net.*", "kernel.shm*", "kernel.msg*", "kernel.sem
  * Returns the error message for the first forbidden sysctl. `allowed` lists further names, in which a trailing "*"
  * matches a prefix.
  */
-export function forbiddenSysctl(spec: DeepReadonly<PodSpec>, allowed: readonly string[]): string | undefined {
+export function forbiddenSysctl(
+  spec: DeepReadonly<PodSpec>,
+  allowedUnsafeSysctls: readonly string[],
+): string | undefined {
   const isAllowed = (name: string) =>
     safeSysctls.has(name) ||
-    allowed.some((one) => (one.endsWith("*") ? name.startsWith(one.slice(0, -1)) : name === dottedSysctl(one)));
+    allowedUnsafeSysctls.some((one) =>
+      one.endsWith("*") ? name.startsWith(one.slice(0, -1)) : name === dottedSysctl(one),
+    );
   for (const { name: originalName } of spec.securityContext?.sysctls ?? []) {
     const name = dottedSysctl(originalName);
     const errorMessage = (reason: string) => `forbidden sysctl: "${originalName}" ${reason}`;

@@ -14,7 +14,7 @@ import { BackOff, dockerBackOff } from "../container/back_off.ts";
 import type { PodIdentity } from "../container/names.ts";
 import { ContainerResizes } from "../container/resize.ts";
 import type { ObservedContainer } from "../container/runtime.ts";
-import { ContainerStarts } from "../container/start.ts";
+import { ContainerStarter } from "../container/start.ts";
 import { stopContainer, stopContainers } from "../container/stop.ts";
 import { TerminationMessages } from "../container/termination_messages.ts";
 import { waitForEndpointRemoval } from "../network/endpoint_withdrawal.ts";
@@ -30,7 +30,7 @@ import {
   runningSandbox,
 } from "./actions.ts";
 import { PodDirectory } from "./directory.ts";
-import { type Grant, grantResources, podAllocation } from "./resize.ts";
+import { grantResources, podAllocation, type ResourceGrant } from "./resize.ts";
 import { PodSandboxes } from "./sandboxes.ts";
 import { type PodFailure, podStatus } from "./status.ts";
 import type { PodStatusReporter } from "./status_writer.ts";
@@ -50,7 +50,7 @@ export class PodWorker {
   readonly #context: WorkerContext;
   readonly #directory: PodDirectory;
   readonly #sandboxes: PodSandboxes;
-  readonly #containerStarts: ContainerStarts;
+  readonly #containerStarter: ContainerStarter;
   readonly #terminationMessages: TerminationMessages;
   readonly #resizes: ContainerResizes;
   readonly #prober: Prober;
@@ -67,20 +67,20 @@ export class PodWorker {
   #reportWhileTerminating: () => void = () => {};
   #failure: PodFailure | undefined;
   /** True once the pod has been through admission. */
-  #isAdmitted: boolean;
+  #isAdmissionDone: boolean;
   #done = false;
   #dirty = true;
   /**
    * True if the next sync must skip the back-off, because the spec has changed or the cause of the failure may be gone.
    */
-  #isUrgent = false;
+  #shouldSkipBackOff = false;
   /**
    * True while backing off after a failed sync, so that Docker events caused by that sync do not trigger an immediate
    * retry.
    */
   #isSyncBackingOff = false;
   /** The delay until the pod's volumes must be refreshed, or undefined if they need no refresh. */
-  #refreshMs: number | undefined;
+  #volumeRefreshDelayMs: number | undefined;
   #wake: () => void = () => undefined;
 
   /** `pod` is undefined for an orphan, which has containers but no pod object. */
@@ -96,13 +96,13 @@ export class PodWorker {
     this.#restartBackOff = pod !== undefined && composeSettingsOf(pod) ? dockerBackOff() : new BackOff();
     this.#directory = new PodDirectory(podContext);
     this.#sandboxes = new PodSandboxes(podContext);
-    this.#containerStarts = new ContainerStarts(podContext, this.#directory, this.#restartBackOff);
+    this.#containerStarter = new ContainerStarter(podContext, this.#directory, this.#restartBackOff);
     this.#terminationMessages = new TerminationMessages(podContext);
     this.#resizes = new ContainerResizes(podContext);
     this.#isDeletedFromApi = pod === undefined;
     // A pod that was started before a kubelet restart stays admitted.
-    this.#isAdmitted = pod?.status.startTime !== undefined || podContext.observation().sandboxes.length > 0;
-    if (this.#isAdmitted) context.admission.markAdmitted(identity.uid);
+    this.#isAdmissionDone = pod?.status.startTime !== undefined || podContext.observation().sandboxes.length > 0;
+    if (this.#isAdmissionDone) context.admission.markAdmitted(identity.uid);
     const lastProbeStates = new Map(
       [...(pod?.status.containerStatuses ?? []), ...(pod?.status.initContainerStatuses ?? [])].map((status) => [
         status.containerID,
@@ -112,16 +112,16 @@ export class PodWorker {
     this.#prober = new Prober({
       effects: context.probeEffects,
       lastFrozenMs: () => context.lastFrozenMs?.(identity.uid),
-      attempted: (container, probe, passed) => context.meters.recordProbe(identity, container, probe, passed),
-      changed: () => {
+      onAttempt: (container, probe, passed) => context.meters.recordProbe(identity, container, probe, passed),
+      onStateChanged: () => {
         // Sync immediately, even during a back-off, because probe results must not be delayed. This cannot loop,
         // because a failed sync never changes a probe result.
-        this.retry();
+        this.triggerImmediately();
         this.#reportWhileTerminating();
       },
-      warning: (container, message) => podContext.event("Warning", "ProbeWarning", message, container),
-      unhealthy: (container, message) => podContext.event("Warning", "Unhealthy", message, container),
-      lastKnown: (id) => lastProbeStates.get(`docker://${id}`) ?? { ready: false, started: false },
+      onWarning: (container, message) => podContext.recordEvent("Warning", "ProbeWarning", message, container),
+      onFailure: (container, message) => podContext.recordEvent("Warning", "Unhealthy", message, container),
+      lastKnownState: (id) => lastProbeStates.get(`docker://${id}`) ?? { ready: false, started: false },
     });
   }
 
@@ -130,7 +130,7 @@ export class PodWorker {
   }
 
   get isTerminating(): boolean {
-    return this.#podContext.starting.aborted;
+    return this.#podContext.terminationSignal.aborted;
   }
 
   /** The latest known state of the pod. */
@@ -145,21 +145,22 @@ export class PodWorker {
   }
 
   /** Requests a sync immediately, even during a back-off. */
-  retry(): void {
-    this.#isUrgent = true;
+  triggerImmediately(): void {
+    this.#shouldSkipBackOff = true;
     this.#dirty = true;
     this.#wake();
   }
 
   update(pod: Observed<Pod>): void {
     const oldMetadata = this.pod?.metadata;
-    this.#podContext.writer?.observe(pod);
+    this.#podContext.statusReporter?.observe(pod);
     const grace = pod.metadata.deletionGracePeriodSeconds;
     if (grace !== undefined) this.#shortenGracePeriod(Number(grace));
     if (pod.metadata.deletionTimestamp) this.#podContext.cancelStart();
     const { generation, deletionTimestamp } = pod.metadata;
     // A status change does not skip the back-off, because this worker may have written it.
-    if (generation !== oldMetadata?.generation || deletionTimestamp !== oldMetadata?.deletionTimestamp) this.retry();
+    if (generation !== oldMetadata?.generation || deletionTimestamp !== oldMetadata?.deletionTimestamp)
+      this.triggerImmediately();
     else this.trigger();
   }
 
@@ -167,18 +168,18 @@ export class PodWorker {
    * Terminates the pod permanently, regardless of its restart policy. The pod object stays in the API, with the reason
    * in its status.
    */
-  finish(failure: PodFailure): void {
+  fail(failure: PodFailure): void {
     this.#failure ??= failure;
     this.#podContext.cancelStart();
-    this.retry();
+    this.triggerImmediately();
   }
 
   /** Called when the pod object is gone. Terminates the pod, or shortens a termination that is in progress. */
-  deleted(): void {
+  onDeletedFromApi(): void {
     this.#isDeletedFromApi = true;
     this.#podContext.cancelStart();
     this.#shortenGracePeriod(forcedGraceSeconds);
-    this.retry();
+    this.triggerImmediately();
   }
 
   /**
@@ -204,13 +205,13 @@ export class PodWorker {
     let failures = 0;
     while (!signal.aborted && !this.#done) {
       this.#dirty = false;
-      this.#isUrgent = false;
+      this.#shouldSkipBackOff = false;
       let retryMs: number | undefined;
       const { clock, meters } = this.#context;
       const startedAtMs = clock.monotonicMs();
       try {
         retryMs = await this.#sync(signal);
-        meters.syncs.observe((clock.monotonicMs() - startedAtMs) / 1000, { operation_type: "sync" });
+        meters.podSyncDurations.observe((clock.monotonicMs() - startedAtMs) / 1000, { operation_type: "sync" });
         failures = 0;
       } catch (error) {
         if (signal.aborted) break;
@@ -235,12 +236,12 @@ export class PodWorker {
     const untilMs = ms === undefined ? Number.POSITIVE_INFINITY : clock.monotonicMs() + ms;
     for (;;) {
       const leftMs = untilMs - clock.monotonicMs();
-      const refreshMs = this.#refreshMs ?? Number.POSITIVE_INFINITY;
+      const refreshMs = this.#volumeRefreshDelayMs ?? Number.POSITIVE_INFINITY;
       const delayMs = Math.min(leftMs, refreshMs);
       await this.#sleep(Number.isFinite(delayMs) ? delayMs : undefined, signal);
       const { pod } = this;
       if (signal.aborted || this.#dirty || refreshMs >= leftMs || pod === undefined) return;
-      this.#refreshMs = await this.#directory.refresh(pod, this.#podContext.podIp(pod) ?? "");
+      this.#volumeRefreshDelayMs = await this.#directory.refresh(pod, this.#podContext.podIp(pod) ?? "");
     }
   }
 
@@ -248,7 +249,7 @@ export class PodWorker {
     const wakeController = new AbortController();
     const stop = () => wakeController.abort();
     this.#wake = stop;
-    if (signal.aborted || this.#isUrgent || (this.#dirty && !this.#isSyncBackingOff)) return Promise.resolve();
+    if (signal.aborted || this.#shouldSkipBackOff || (this.#dirty && !this.#isSyncBackingOff)) return Promise.resolve();
     signal.addEventListener("abort", stop, { once: true });
     return sleep(this.#context.clock, ms ?? 24 * 3_600_000, wakeController.signal).finally(() => {
       signal.removeEventListener("abort", stop);
@@ -256,20 +257,20 @@ export class PodWorker {
   }
 
   async #sync(signal: AbortSignal): Promise<number | undefined> {
-    this.#refreshMs = undefined;
+    this.#volumeRefreshDelayMs = undefined;
     const pod = this.pod;
     if (pod === undefined || this.#isDeletedFromApi || pod.metadata.deletionTimestamp) {
       await this.#terminate(signal);
       return undefined;
     }
-    if (!this.#isAdmitted) await this.#admit(pod);
+    if (!this.#isAdmissionDone) await this.#admit(pod);
     const msUntilDeadline = this.#msUntilActiveDeadline(pod);
     if (msUntilDeadline !== undefined && msUntilDeadline <= 0 && this.#failure === undefined) {
       this.#failure = {
         reason: "DeadlineExceeded",
         message: "Pod was active on the node longer than the specified deadline",
       };
-      this.#podContext.event("Normal", "DeadlineExceeded", this.#failure.message);
+      this.#podContext.recordEvent("Normal", "DeadlineExceeded", this.#failure.message);
     }
     const phase = pod.status.phase;
     if (this.#failure || phase === "Succeeded" || phase === "Failed") {
@@ -282,12 +283,12 @@ export class PodWorker {
     const plan = this.#plan(pod);
     this.#crashLoopingContainers = plan.backingOff;
     this.#reportBackOff(pod, plan);
-    this.#publish(signal);
+    this.#publishStatus(signal);
     let retryMs = soonest(plan.retryMs, msUntilDeadline);
-    for (const { id, name, message, replace, graceSeconds } of plan.kill) {
+    for (const { id, name, message, mustRestart, graceSeconds } of plan.kill) {
       const spec = containerSpec(pod, name);
-      if (replace) this.#podContext.replace(id);
-      this.#podContext.event("Normal", "Killing", message, name);
+      if (mustRestart) this.#podContext.markForRestart(id);
+      this.#podContext.recordEvent("Normal", "Killing", message, name);
       this.#lastKilledId = id;
       this.#graceDeadlineMs = this.#deadlineAfter(graceSeconds);
       await stopContainer(this.#podContext, pod, spec, id, graceSeconds);
@@ -300,7 +301,11 @@ export class PodWorker {
       return undefined;
     }
     if (plan.stopSandboxes.length > 0) {
-      this.#podContext.event("Normal", "SandboxChanged", "Pod sandbox changed, it will be killed and re-created.");
+      this.#podContext.recordEvent(
+        "Normal",
+        "SandboxChanged",
+        "Pod sandbox changed, it will be killed and re-created.",
+      );
       this.#prober.stop();
       await this.#sandboxes.stop(plan.stopSandboxes);
     }
@@ -314,12 +319,12 @@ export class PodWorker {
       retryMs = soonest(retryMs, startRetryMs);
     }
     if (runningSandbox(this.#podContext.observation()) !== undefined)
-      this.#refreshMs = await this.#directory.refresh(pod, this.#podContext.podIp(pod) ?? "");
+      this.#volumeRefreshDelayMs = await this.#directory.refresh(pod, this.#podContext.podIp(pod) ?? "");
     for (const id of plan.removeContainers) {
       await this.#context.runtime.removeContainer(id);
       this.#terminationMessages.forget(id);
       this.#resizes.forget(id);
-      this.#podContext.forget(id);
+      this.#podContext.forgetContainer(id);
     }
     retryMs = soonest(retryMs, await this.#resizes.apply(pod, plan.resize));
     const steps = [plan.kill, plan.start, plan.discard, plan.removeContainers, plan.removeSandboxes];
@@ -330,16 +335,16 @@ export class PodWorker {
   async #admit(pod: Observed<Pod>): Promise<void> {
     const { admission, devices } = this.#context;
     const reportWaiting = (error: unknown) => {
-      this.#podContext.event("Warning", "WaitingForDevices", describeError(error));
+      this.#podContext.recordEvent("Warning", "WaitingForDevices", describeError(error));
       throw error;
     };
     // Assign devices outside the admission queue, so that a slow device plugin delays only the pods that use it.
     const rejection = (await admission.admit(pod)) ?? (await devices.admit(pod).catch(reportWaiting));
-    this.#isAdmitted = true;
+    this.#isAdmissionDone = true;
     if (rejection === undefined) return;
     const { reason, message } = rejection;
     this.#failure = { reason, message: `Pod was rejected: ${message}`, isRejection: true };
-    this.#podContext.event("Warning", reason, message);
+    this.#podContext.recordEvent("Warning", reason, message);
   }
 
   /** Returns the milliseconds left until activeDeadlineSeconds expires, or undefined if there is no deadline. */
@@ -368,13 +373,13 @@ export class PodWorker {
           return latest?.state === "running" && latest.sandboxId === sandbox.id ? [{ spec, container: latest }] : [];
         })
       : [];
-    for (const { spec } of running) this.#containerStarts.clearWaiting(spec.name);
+    for (const { spec } of running) this.#containerStarter.clearWaiting(spec.name);
     this.#prober.sync(running, this.#podContext.podIp(pod) ?? "");
-    this.#publish(signal);
+    this.#publishStatus(signal);
   }
 
   #relist(): Promise<void> {
-    return this.#context.observed.refresh(this.#podContext.identity.uid);
+    return this.#context.runtimeCache.refresh(this.#podContext.identity.uid);
   }
 
   #probeState(container: ObservedContainer): ProbeState {
@@ -384,29 +389,29 @@ export class PodWorker {
   }
 
   /** Decides which resources the pod's containers are allocated. */
-  #grant(pod: Observed<Pod>, observed: PodObservation): Grant {
+  #grantResources(pod: Observed<Pod>, observed: PodObservation): ResourceGrant {
     const appliedResourcesOf = (name: string) => {
       const [latest] = instancesOf(observed, name);
-      return latest && this.#resizes.applied(latest);
+      return latest && this.#resizes.appliedResources(latest);
     };
     const { allocatable, allocations } = this.#context;
     const { uid } = this.#podContext.identity;
     return grantResources(pod, appliedResourcesOf, {
       allocatable,
-      own: allocations.of(uid),
-      others: allocations.ofOtherPods(uid),
+      podAllocated: allocations.of(uid),
+      otherPodsAllocated: allocations.ofOtherPods(uid),
     });
   }
 
   /**
    * Records the pod's allocation. If its resize is deferred, also registers to be woken when resources are released.
    */
-  #allocate({ pod, pending }: Grant): Observed<Pod> {
+  #allocate({ pod, pending }: ResourceGrant): Observed<Pod> {
     const { allocations } = this.#context;
     const { uid } = this.#podContext.identity;
     if (pending?.reason === "Deferred")
-      allocations.wait(uid, { priority: pod.spec.priority ?? 0, wake: () => this.trigger() });
-    else allocations.cancelWait(uid);
+      allocations.addResizeWaiter(uid, { priority: pod.spec.priority ?? 0, wake: () => this.trigger() });
+    else allocations.removeResizeWaiter(uid);
     allocations.allocate(uid, podAllocation(pod.spec));
     return pod;
   }
@@ -415,11 +420,11 @@ export class PodWorker {
     const nowMs = this.#context.clock.now();
     const observed = this.#podContext.observation();
     return planPod({
-      pod: this.#allocate(this.#grant(pod, observed)),
+      pod: this.#allocate(this.#grantResources(pod, observed)),
       observed,
-      probes: (container) => this.#probeState(container),
-      applied: (container) => this.#resizes.applied(container),
-      backOffMs: (name, finishedAtMs) => this.#restartBackOff.waitMs(name, finishedAtMs, nowMs),
+      probeStateOf: (container) => this.#probeState(container),
+      appliedResources: (container) => this.#resizes.appliedResources(container),
+      backOffMs: (name, finishedAtMs) => this.#restartBackOff.remainingDelayMs(name, finishedAtMs, nowMs),
       nowMs,
     });
   }
@@ -428,8 +433,13 @@ export class PodWorker {
     const { name, namespace, uid } = this.#podContext.identity;
     for (const container of plan.backingOff) {
       const containerRef = `${container} in pod ${name}_${namespace}(${uid})`;
-      this.#podContext.event("Warning", "BackOff", `Back-off restarting failed container ${containerRef}`, container);
-      this.#containerStarts.clearWaiting(container);
+      this.#podContext.recordEvent(
+        "Warning",
+        "BackOff",
+        `Back-off restarting failed container ${containerRef}`,
+        container,
+      );
+      this.#containerStarter.clearWaiting(container);
     }
     if (pod.spec.containers.length === 0) this.#podContext.log.warn("a pod has no containers");
   }
@@ -439,16 +449,16 @@ export class PodWorker {
     if (pod === undefined) throw new Error("an orphaned pod has no status");
     const podIp = this.#podContext.podIp(pod);
     const observed = this.#podContext.observation();
-    const grant = this.#grant(pod, observed);
+    const grant = this.#grantResources(pod, observed);
     return podStatus({
       pod: grant.pod,
       observed,
-      probes: (container) => this.#probeState(container),
-      applied: (container) => this.#resizes.applied(container),
+      probeStateOf: (container) => this.#probeState(container),
+      appliedResources: (container) => this.#resizes.appliedResources(container),
       resize: { pending: grant.pending, errorMessage: this.#resizes.errorMessage },
       nowMs: this.#context.clock.now(),
-      waiting: (name) => this.#containerStarts.waiting(name),
-      crashLoopMs: (name) =>
+      waitingState: (name) => this.#containerStarter.waitingState(name),
+      crashLoopDelayMs: (name) =>
         this.#crashLoopingContainers.includes(name) ? this.#restartBackOff.delayMs(name) : undefined,
       terminationMessage: (id) => this.#terminationMessages.get(id),
       podIp,
@@ -458,8 +468,8 @@ export class PodWorker {
     });
   }
 
-  #publish(signal: AbortSignal): void {
-    if (!this.#isDeletedFromApi) this.#podContext.writer?.write(() => this.#status(), signal);
+  #publishStatus(signal: AbortSignal): void {
+    if (!this.#isDeletedFromApi) this.#podContext.statusReporter?.write(() => this.#status(), signal);
   }
 
   // Starting
@@ -489,7 +499,7 @@ export class PodWorker {
     const targetSandboxId = sandboxId;
     const address = podIp ?? "";
     const preparations = plan.start.map((start) =>
-      this.#containerStarts.prepare(pod, start, targetSandboxId, address, sandboxReady),
+      this.#containerStarter.prepare(pod, start, targetSandboxId, address, sandboxReady),
     );
     const outcomes = await Promise.all([sandboxReady, ...preparations]).catch(async (error: unknown) => {
       // Wait for the pending creations and stop the new sandbox, so that they do not conflict with the next sync's
@@ -502,8 +512,8 @@ export class PodWorker {
     for (const outcome of outcomes) {
       if (outcome === undefined) continue;
       if ("retryMs" in outcome) retryMs = soonest(retryMs, outcome.retryMs);
-      else if (!signal.aborted && !this.#podContext.starting.aborted)
-        await this.#containerStarts.start(pod, outcome, address);
+      else if (!signal.aborted && !this.#podContext.terminationSignal.aborted)
+        await this.#containerStarter.start(pod, outcome, address);
     }
     return retryMs;
   }
@@ -518,7 +528,7 @@ export class PodWorker {
   ): Promise<void> {
     this.#isStopping = true;
     this.#graceDeadlineMs = this.#deadlineAfter(graceSeconds);
-    this.#reportWhileTerminating = () => this.#publish(signal);
+    this.#reportWhileTerminating = () => this.#publishStatus(signal);
     const sandboxes = this.#podContext.observation().sandboxes.filter(({ state }) => state !== "exited");
     await stopContainers(this.#podContext, pod, graceSeconds);
     this.#prober.stop();
@@ -527,14 +537,14 @@ export class PodWorker {
     await this.#relist();
     if (pod) {
       await this.#terminationMessages.read(pod);
-      this.#publish(signal);
+      this.#publishStatus(signal);
     }
     await this.#sandboxes.stop(sandboxes.map(({ id }) => id));
     await this.#relist();
   }
 
   async #terminate(signal: AbortSignal): Promise<void> {
-    const { runtime, addresses, puller } = this.#context;
+    const { runtime, ipAllocator, puller } = this.#context;
     const { uid } = this.#podContext.identity;
     const pod = this.pod;
     this.#podContext.cancelStart();
@@ -553,13 +563,13 @@ export class PodWorker {
       await this.#observe(signal, false);
       // Release the volumes before deleting the object, because a replacement pod expects them to be free.
       await this.#directory.release();
-      await this.#podContext.writer?.flushed();
-      await this.#podContext.writer?.deletePod();
+      await this.#podContext.statusReporter?.flushed();
+      await this.#podContext.statusReporter?.deletePod();
     }
     await Promise.all(containers.map(({ id }) => runtime.removeContainer(id)));
     await Promise.all(sandboxes.map(({ id }) => runtime.removePodSandbox(id)));
     await this.#directory.remove();
-    addresses.free(uid);
+    ipAllocator.free(uid);
     this.#context.allocations.free(uid);
     puller.forget(uid);
     await this.#relist();

@@ -44,8 +44,8 @@ export interface WorkerContext extends SourcesOptions {
   readonly client: Client;
   readonly runtime: ContainerRuntime;
   readonly podNetwork: PodNetwork;
-  readonly observed: RuntimeCache;
-  readonly addresses: IpAllocator;
+  readonly runtimeCache: RuntimeCache;
+  readonly ipAllocator: IpAllocator;
   readonly puller: ImagePuller;
   readonly files: PodFiles;
   readonly pki: Pick<Pki, "createStubRequest">;
@@ -55,7 +55,7 @@ export interface WorkerContext extends SourcesOptions {
   readonly meters: KubeletMeters;
   readonly probeEffects: ProbeEffects;
   readonly lastFrozenMs?: ((podUid: string) => number | undefined) | undefined;
-  readonly gate: EndpointGate;
+  readonly endpointGate: EndpointGate;
   readonly policies: PolicyGate;
   readonly events: EventRecorder;
   readonly clock: Clock;
@@ -68,9 +68,9 @@ export interface WorkerContext extends SourcesOptions {
   readonly dns: DnsSettings;
   /** Reads the node's current resolv.conf, with nameservers that pods can reach. */
   readonly nodeResolvConf: () => Promise<string>;
-  readonly directory: KubeletRoot;
+  readonly kubeletRoot: KubeletRoot;
   /** The directory of Localhost seccomp profiles. */
-  readonly profileRoot: string;
+  readonly seccompProfileRoot: string;
   /** Resolves when the node's pod network is set up. */
   networkReady(): Promise<void>;
   /** This node's terminating pods, including those that are no longer in the API. */
@@ -82,13 +82,13 @@ export class PodContext {
   readonly identity: PodIdentity;
   readonly log: Log;
   /** Undefined for an orphan, which has no pod object. */
-  readonly writer: PodStatusReporter | undefined;
+  readonly statusReporter: PodStatusReporter | undefined;
   /** Rejects when the pod begins to terminate. Start steps race against this promise so that they can be cancelled. */
-  readonly cancelled: Promise<never>;
+  readonly rejectsOnTermination: Promise<never>;
   /** The IDs of the containers that were killed in order to be restarted. */
-  readonly #replacedIds = new Set<string>();
+  readonly #idsToRestart = new Set<string>();
   readonly #finalExits = new FinalExits();
-  readonly #starting = new AbortController();
+  readonly #terminationController = new AbortController();
   readonly #startQueueTicket: number;
 
   /** For a static pod, `reporter` replaces the default status writer. */
@@ -102,30 +102,32 @@ export class PodContext {
     this.identity = identity;
     this.#startQueueTicket = context.startQueue.newTicket();
     this.log = context.log.with({ pod: `${identity.namespace}/${identity.name}` });
-    this.writer = reporter ?? (pod && new PodStatusWriter(context.client, context.clock, this.log, pod));
+    this.statusReporter = reporter ?? (pod && new PodStatusWriter(context.client, context.clock, this.log, pod));
     // Restore `#replacedIds` after a kubelet restart. A container that is waiting and has a `lastState` still has to be
     // restarted.
     for (const { state, lastState } of pod?.status.containerStatuses ?? [])
       if (state?.waiting && lastState?.terminated?.containerID)
-        this.#replacedIds.add(lastState.terminated.containerID.replace("docker://", ""));
-    this.cancelled = new Promise<never>((_, reject) => {
-      this.starting.addEventListener("abort", () => reject(new Error("the pod is terminating")), { once: true });
+        this.#idsToRestart.add(lastState.terminated.containerID.replace("docker://", ""));
+    this.rejectsOnTermination = new Promise<never>((_, reject) => {
+      this.terminationSignal.addEventListener("abort", () => reject(new Error("the pod is terminating")), {
+        once: true,
+      });
     });
-    this.cancelled.catch(() => undefined);
+    this.rejectsOnTermination.catch(() => undefined);
   }
 
   /** The latest known state of the pod. */
   get pod(): Observed<Pod> | undefined {
-    return this.writer?.pod;
+    return this.statusReporter?.pod;
   }
 
   /** Aborted when the pod begins to terminate, which cancels pulls and waits. */
-  get starting(): AbortSignal {
-    return this.#starting.signal;
+  get terminationSignal(): AbortSignal {
+    return this.#terminationController.signal;
   }
 
   cancelStart(): void {
-    this.#starting.abort();
+    this.#terminationController.abort();
   }
 
   /** Runs one step of the pod's start through the node's start queue. */
@@ -134,28 +136,28 @@ export class PodContext {
   }
 
   /** The pod's directory. */
-  get root(): string {
-    return `${this.context.directory.pods}/${this.identity.uid}`;
+  get podDirectory(): string {
+    return `${this.context.kubeletRoot.podsDir}/${this.identity.uid}`;
   }
 
   /** The pod's sandboxes and containers in the runtime, plus the removed containers that its status still lists. */
   observation(): PodObservation {
-    const listed = this.context.observed.of(this.identity.uid);
+    const listed = this.context.runtimeCache.forPod(this.identity.uid);
     const observed = this.pod ? this.#finalExits.mark(this.pod, withRemovedContainers(this.pod, listed)) : listed;
-    if (this.#replacedIds.size === 0) return observed;
+    if (this.#idsToRestart.size === 0) return observed;
     const markIfReplaced = (container: ObservedContainer) =>
-      this.#replacedIds.has(container.id) ? { ...container, replaced: true } : container;
+      this.#idsToRestart.has(container.id) ? { ...container, replaced: true } : container;
     return { ...observed, containers: observed.containers.map(markIfReplaced) };
   }
 
   /** Records that the container is being killed in order to be restarted. */
-  replace(containerId: string): void {
-    this.#replacedIds.add(containerId);
+  markForRestart(containerId: string): void {
+    this.#idsToRestart.add(containerId);
   }
 
   /** Called when the container has been removed. */
-  forget(containerId: string): void {
-    this.#replacedIds.delete(containerId);
+  forgetContainer(containerId: string): void {
+    this.#idsToRestart.delete(containerId);
   }
 
   podIp(pod: Observed<Pod>): string | undefined {
@@ -165,7 +167,7 @@ export class PodContext {
     return address?.split("/")[0] ?? pod.status.podIP;
   }
 
-  event(type: "Normal" | "Warning", reason: string, message: string, container?: string): void {
+  recordEvent(type: "Normal" | "Warning", reason: string, message: string, container?: string): void {
     const { pod } = this;
     if (pod === undefined) return;
     const containersField = (["initContainers", "ephemeralContainers"] as const).find((field) =>

@@ -28,7 +28,7 @@ export class PodWorkers {
   readonly #informer: Informer<Pod>;
   readonly #staticPods: StaticPods;
   readonly #workers = new Map<string, PodWorker>();
-  readonly #running = new Set<Promise<void>>();
+  readonly #runningLoops = new Set<Promise<void>>();
   /** True once workers may start. The containers must have been listed first, so that none is created twice. */
   #canStartWorkers = false;
   #signal: AbortSignal = AbortSignal.abort();
@@ -68,7 +68,7 @@ export class PodWorkers {
       },
       delete: (pod) => {
         if (isMirrorPod(pod)) this.#staticPods.mirrorDeleted(pod);
-        else this.#workers.get(pod.metadata.uid)?.deleted();
+        else this.#workers.get(pod.metadata.uid)?.onDeletedFromApi();
       },
     });
   }
@@ -81,7 +81,7 @@ export class PodWorkers {
     const signal = this.#signal;
     while (!signal.aborted) {
       try {
-        await this.#context.observed.refresh();
+        await this.#context.runtimeCache.refresh();
         break;
       } catch {
         // The availability callback reports the error, and the node is not ready meanwhile.
@@ -94,7 +94,7 @@ export class PodWorkers {
     // Static pods restore their status from their mirror pods, but must also start without the API.
     await Promise.race([synced, sleep(this.#context.clock, mirrorPodTimeoutMs, signal)]);
     const staticPodsLoop = this.#staticPods.run(signal);
-    this.#running.add(staticPodsLoop);
+    this.#runningLoops.add(staticPodsLoop);
     if (!(await synced) || signal.aborted) return;
     while (!this.#staticPods.hasSynced && !signal.aborted) await sleep(this.#context.clock, staticPodsPollMs, signal);
     this.#canStartWorkers = true;
@@ -105,12 +105,12 @@ export class PodWorkers {
     // After a reboot all pods start at once, so start them in order of priority.
     const priority = ({ spec }: Observed<Pod>) => spec.priority ?? 0;
     for (const pod of pods.sort((a, b) => priority(b) - priority(a))) this.#startOrUpdateWorker(pod);
-    await this.#sweep();
+    await this.#cleanUpOrphans();
   }
 
   /** Resolves when all current workers have returned. */
   async stopped(): Promise<void> {
-    await Promise.all(this.#running);
+    await Promise.all(this.#runningLoops);
   }
 
   /** The pods that are assigned to this node. Static pods are listed in place of their mirror pods. */
@@ -137,13 +137,13 @@ export class PodWorkers {
   }
 
   /** Terminates a pod permanently, for example to evict it. */
-  finish(uid: string, failure: PodFailure): void {
-    this.#workers.get(uid)?.finish(failure);
+  failPod(uid: string, failure: PodFailure): void {
+    this.#workers.get(uid)?.fail(failure);
   }
 
   /** Makes every worker sync immediately, even during a back-off. */
   retryAll(): void {
-    for (const worker of this.#workers.values()) worker.retry();
+    for (const worker of this.#workers.values()) worker.triggerImmediately();
   }
 
   /** Handles a change in a pod's containers. Triggers the pod's worker, or starts a worker if the pod is an orphan. */
@@ -154,7 +154,7 @@ export class PodWorkers {
       return;
     }
     if (!this.#canStartWorkers || this.#signal.aborted) return;
-    const orphan = this.#context.observed.pods().find((pod) => pod.uid === uid);
+    const orphan = this.#context.runtimeCache.pods().find((pod) => pod.uid === uid);
     if (orphan === undefined) return;
     this.#context.log.info("terminating an orphaned pod that no longer exists in the API", {
       pod: `${orphan.namespace}/${orphan.name}`,
@@ -164,16 +164,16 @@ export class PodWorkers {
   }
 
   /** Terminates orphaned containers, and removes the files of pods that no longer exist. */
-  async #sweep(): Promise<void> {
-    for (const { uid } of this.#context.observed.pods()) this.runtimeChanged(uid);
+  async #cleanUpOrphans(): Promise<void> {
+    for (const { uid } of this.#context.runtimeCache.pods()) this.runtimeChanged(uid);
     const { files } = this.#context;
     const isGone = (uid: string) => !this.#workers.has(uid);
     await this.#context.devices.release(isGone);
     try {
-      for (const uid of await this.#context.directory.podsWithFiles(files))
+      for (const uid of await this.#context.kubeletRoot.podsWithFiles(files))
         if (!this.#workers.has(uid)) {
-          await this.#context.storage.tearDown({ uid, root: `${this.#context.directory.pods}/${uid}` });
-          await this.#context.directory.removePod(files, uid);
+          await this.#context.storage.tearDown({ uid, podDirectory: `${this.#context.kubeletRoot.podsDir}/${uid}` });
+          await this.#context.kubeletRoot.removePod(files, uid);
         }
       await this.#context.unpackedImages.sweep(isGone);
     } catch (error) {
@@ -204,9 +204,9 @@ export class PodWorkers {
         this.#context.admission.forget(identity.uid);
         this.#context.meters.forget(identity.uid);
       }
-      this.#running.delete(running);
+      this.#runningLoops.delete(running);
     });
-    this.#running.add(running);
+    this.#runningLoops.add(running);
     return { worker, done: running };
   }
 }

@@ -72,7 +72,7 @@ export async function runPod(spec: PodSpec): Promise<PodRun> {
   const runtime = docker.forCluster("cluster");
   docker.forCluster = () => runtime;
   record(runtime, "startContainer", "stopContainer", "exec", "pullImage", "logs");
-  record(node.files, "writeFile", "writeDirectory", "makeDirectory", "mountMemory", "mountNetwork", "mountInside");
+  record(node.files, "writeFile", "writeDirectory", "makeDirectory", "mountTmpfs", "mountNetwork", "mountInside");
   record(node.dialer, "connect", "callGrpc");
   record(node.client, "requestToken");
   record(node, "fetch");

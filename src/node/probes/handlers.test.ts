@@ -53,7 +53,7 @@ test("a probe that fails during a backup pause is retried after the pause", asyn
     await Promise.resolve();
     state = "after";
   };
-  const paused = { untilThawed: () => (state === "paused" ? thaw() : undefined), wasPausedSince: () => true };
+  const paused = { untilUnpaused: () => (state === "paused" ? thaw() : undefined), wasPausedSince: () => true };
   const clock = new VirtualClock();
   const runtime = new SimDocker({ clock, random: new SeededRandom(1), images: [] }).forCluster("c");
   const target = { container: { name: "main", image: "x" }, containerId: "c", podIp: "192.0.2.7" };

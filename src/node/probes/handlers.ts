@@ -15,7 +15,7 @@ export type AnyHandler = DeepReadonly<LifecycleHandler>;
 /** Tracks the containers that a backup or a snapshot pauses briefly. */
 export interface PausedContainers {
   /** Returns a promise that resolves when the container is unpaused, or undefined if it is not paused. */
-  untilThawed(containerId: string): Promise<void> | undefined;
+  untilUnpaused(containerId: string): Promise<void> | undefined;
   wasPausedSince(containerId: string, monotonicMs: number): boolean;
 }
 
@@ -86,7 +86,7 @@ export async function runHandler(
   target: ProbeTarget,
   timeoutMs: number,
 ): Promise<ProbeResult> {
-  const pause = effects.paused?.untilThawed(target.containerId);
+  const pause = effects.paused?.untilUnpaused(target.containerId);
   if (pause !== undefined) await pause;
   try {
     if (handler.exec) return await tryExec(effects, handler.exec.command ?? [], target, timeoutMs);

@@ -17,11 +17,11 @@ test("a frozen container is not ready, and can fail its liveness probe only afte
         dialer: new SimDialer(() => responds),
       },
       lastFrozenMs: () => thawsAtMs && Math.min(thawsAtMs, clock.monotonicMs()),
-      attempted() {},
-      changed() {},
-      warning() {},
-      unhealthy() {},
-      lastKnown: () => ({ ready: false, started: true }),
+      onAttempt() {},
+      onStateChanged() {},
+      onWarning() {},
+      onFailure() {},
+      lastKnownState: () => ({ ready: false, started: true }),
     });
     const probe = { tcpSocket: { port: 80 }, periodSeconds: 1, failureThreshold: 2 };
     const spec = { name: "main", livenessProbe: probe, readinessProbe: probe };

@@ -22,18 +22,18 @@ export interface ProberOptions {
    */
   lastFrozenMs?(): number | undefined;
   /** Called after every probe attempt. */
-  attempted(container: string, probe: string, passed: boolean): void;
+  onAttempt(container: string, probe: string, passed: boolean): void;
   /** Called when a container's probe state has changed. */
-  changed(): void;
+  onStateChanged(): void;
   /** Called when an attempt passed with a warning: "Readiness probe warning: ...". */
-  warning(container: string, message: string): void;
+  onWarning(container: string, message: string): void;
   /** Called when an attempt failed: "Readiness probe failed: ...". */
-  unhealthy(container: string, message: string): void;
+  onFailure(container: string, message: string): void;
   /**
    * Returns the container's state from the pod's status. After a kubelet restart, that state is used until the next
    * probe result.
    */
-  lastKnown(containerId: string): { readonly ready: boolean; readonly started: boolean };
+  lastKnownState(containerId: string): { readonly ready: boolean; readonly started: boolean };
 }
 
 interface ProbedContainer {
@@ -60,7 +60,7 @@ export class Prober {
     if (!spec.startupProbe && !spec.readinessProbe && !spec.livenessProbe) return stateWithoutProbes;
     const probed = this.#probedContainers.get(container.id);
     // This kubelet has not probed the container yet, so the result in the pod's status still applies.
-    if (probed === undefined) return this.#options.lastKnown(container.id);
+    if (probed === undefined) return this.#options.lastKnownState(container.id);
     const { started, ready, failed } = probed;
     return { started, ready: ready && started, ...(failed === undefined ? {} : { failed: { probe: failed } }) };
   }
@@ -80,7 +80,7 @@ export class Prober {
       if (this.#probedContainers.has(container.id)) continue;
       const spec = withImageProbes(declaredSpec, container);
       if (!spec.startupProbe && !spec.readinessProbe && !spec.livenessProbe) continue;
-      const lastState = this.#options.lastKnown(container.id);
+      const lastState = this.#options.lastKnownState(container.id);
       const probed: ProbedContainer = {
         stop: new AbortController(),
         started: spec.startupProbe === undefined || lastState.started,
@@ -133,7 +133,7 @@ export class Prober {
     signal: AbortSignal,
     onThreshold: (passed: boolean) => "continue" | "stop",
   ): Promise<void> {
-    const { effects, unhealthy, warning, changed } = this.#options;
+    const { effects, onFailure, onWarning, onStateChanged } = this.#options;
     const title = name === "startup" ? "Startup" : name === "readiness" ? "Readiness" : "Liveness";
     const { clock } = effects;
     const delayMs = (probe.initialDelaySeconds ?? 0) * 1000 - Math.max(0, clock.now() - startedAtMs);
@@ -153,15 +153,15 @@ export class Prober {
         await sleep(clock, (probe.periodSeconds ?? 10) * 1000, signal);
         continue;
       }
-      this.#options.attempted(target.container.name, title, ok);
+      this.#options.onAttempt(target.container.name, title, ok);
       consecutiveCount = ok === lastResult ? consecutiveCount + 1 : 1;
       lastResult = ok;
-      if (!ok) unhealthy(target.container.name, `${title} probe failed: ${message}`);
-      else if (isWarning) warning(target.container.name, `${title} probe warning: ${message}`);
+      if (!ok) onFailure(target.container.name, `${title} probe failed: ${message}`);
+      else if (isWarning) onWarning(target.container.name, `${title} probe warning: ${message}`);
       const threshold = ok ? (probe.successThreshold ?? 1) : (probe.failureThreshold ?? 3);
       if (consecutiveCount === threshold) {
         const next = onThreshold(ok);
-        changed();
+        onStateChanged();
         if (next === "stop") return;
       }
       await sleep(clock, (probe.periodSeconds ?? 10) * 1000, signal);

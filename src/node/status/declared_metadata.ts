@@ -16,7 +16,7 @@ import type { NodeSettings } from "../node_settings.ts";
 
 const declaredLabelsAnnotation = "wherry.io/node-labels";
 
-type Strings = Readonly<Record<string, string>>;
+type StringMap = Readonly<Record<string, string>>;
 
 export function declaredMetadata(
   node: DeepReadonly<Node>,
@@ -44,13 +44,13 @@ export function declaredMetadata(
     (text) => previouslyDeclared.includes(text) || addedTaints.map(taintText).includes(text),
   );
 
-  const records = [
+  const annotationEntries = [
     [declaredLabelsAnnotation, Object.keys(settings.labels).sort().join()],
     [declaredTaintsAnnotation, taintsToRecord.sort().join()],
   ] as const;
   const annotations = {
     ...omitKeys(oldAnnotations, [declaredLabelsAnnotation, declaredTaintsAnnotation]),
-    ...Object.fromEntries(records.filter(([, text]) => text !== "")),
+    ...Object.fromEntries(annotationEntries.filter(([, text]) => text !== "")),
   };
 
   const metadataPatch = {
@@ -81,11 +81,11 @@ export function declaredMetadata(
   };
 }
 
-function omitKeys(all: Strings, keys: readonly string[]): Strings {
+function omitKeys(all: StringMap, keys: readonly string[]): StringMap {
   return Object.fromEntries(Object.entries(all).filter(([key]) => !keys.includes(key)));
 }
 
-function mergePatchOf(before: Strings, after: Strings): Record<string, string | null> {
+function mergePatchOf(before: StringMap, after: StringMap): Record<string, string | null> {
   const keys = Object.keys({ ...before, ...after }).filter((key) => before[key] !== after[key]);
   return Object.fromEntries(keys.map((key) => [key, Object.hasOwn(after, key) ? (after[key] ?? null) : null]));
 }

@@ -43,7 +43,7 @@ export interface RegistrationOptions {
   /** The node's current pressure conditions. */
   pressures(): readonly PressureCondition[];
   /** Called when the Node is Ready in the API and its not-ready taint no longer blocks pods. */
-  ready(): void;
+  onReady(): void;
 }
 
 const checkIntervalMs = 10_000;
@@ -64,13 +64,13 @@ const renewIntervalMs = 10_000;
 
 interface ReportResult {
   readonly node: Observed<Node>;
-  readonly before: Observed<Node> | undefined;
-  readonly wrote: boolean;
+  readonly previousNode: Observed<Node> | undefined;
+  readonly didWrite: boolean;
 }
 
 export class NodeRegistration {
   readonly #options: RegistrationOptions;
-  #version: RuntimeVersion | undefined;
+  #runtimeVersion: RuntimeVersion | undefined;
   #wake: () => void = () => undefined;
   #dirty = false;
   /** The UID of the Node to which this process has applied its labels and taints. */
@@ -112,14 +112,14 @@ export class NodeRegistration {
         if (hasProblems && graceLeftMs > 0) delayMs = graceLeftMs;
         else {
           const force = clock.monotonicMs() - reportedMs >= forcedReportIntervalMs;
-          const { node, before, wrote } = await this.#reportOnce(force);
+          const { node, previousNode, didWrite } = await this.#reportOnce(force);
           isFailing = false;
-          if (wrote) reportedMs = clock.monotonicMs();
-          this.#recordChangeEvents(node, before);
+          if (didWrite) reportedMs = clock.monotonicMs();
+          this.#recordChangeEvents(node, previousNode);
           readySinceMs = isReady(node) ? (readySinceMs ?? clock.monotonicMs()) : undefined;
           if (readySinceMs !== undefined) {
             const tainted = node.spec.taints?.some(({ key }) => key === notReadyTaint) ?? false;
-            if (!tainted || clock.monotonicMs() - readySinceMs >= taintTimeoutMs) this.#options.ready();
+            if (!tainted || clock.monotonicMs() - readySinceMs >= taintTimeoutMs) this.#options.onReady();
             else delayMs = taintCheckMs;
           }
         }
@@ -141,19 +141,20 @@ export class NodeRegistration {
   }
 
   /** Records Node events when a condition changes, or when the node is cordoned or uncordoned. */
-  #recordChangeEvents(node: Observed<Node>, before: Observed<Node> | undefined): void {
+  #recordChangeEvents(node: Observed<Node>, previousNode: Observed<Node> | undefined): void {
     const report = (reason: string) =>
       this.#options.events.report(node, "Normal", reason, `Node ${node.metadata.name} status is now: ${reason}`);
     const isNodeReady = isReady(node);
-    if (isNodeReady !== (before !== undefined && isReady(before))) report(isNodeReady ? "NodeReady" : "NodeNotReady");
+    if (isNodeReady !== (previousNode !== undefined && isReady(previousNode)))
+      report(isNodeReady ? "NodeReady" : "NodeNotReady");
     for (const [type, [startReason, endReason]] of Object.entries(pressureReasons)) {
       const isSet = (snapshot: Observed<Node> | undefined) => snapshot !== undefined && isTrue(snapshot, type);
-      if (isSet(node) !== isSet(before)) report(isSet(node) ? startReason : endReason);
+      if (isSet(node) !== isSet(previousNode)) report(isSet(node) ? startReason : endReason);
     }
     const problem = networkProblemOf(node);
-    if (problem !== undefined && problem !== (before && networkProblemOf(before)))
+    if (problem !== undefined && problem !== (previousNode && networkProblemOf(previousNode)))
       this.#options.events.report(node, "Warning", networkProblemType, problem);
-    const storeSwitch = this.#version?.storeSwitch;
+    const storeSwitch = this.#runtimeVersion?.storeSwitch;
     if (storeSwitch !== undefined && storeSwitch !== this.#reportedStoreSwitch) {
       this.#options.events.report(node, "Warning", "ImageStoreChanged", storeSwitch);
       this.#reportedStoreSwitch = storeSwitch;
@@ -168,17 +169,17 @@ export class NodeRegistration {
     const problems = [...this.#options.problems()];
     // Refresh the runtime's information with each periodic report, because reloading Docker's configuration can add
     // runtimes.
-    if (force && problems.length === 0 && this.#version !== undefined)
-      this.#version = await runtime.version().catch(() => this.#version);
-    if (problems.length === 0 && this.#version === undefined) {
+    if (force && problems.length === 0 && this.#runtimeVersion !== undefined)
+      this.#runtimeVersion = await runtime.version().catch(() => this.#runtimeVersion);
+    if (problems.length === 0 && this.#runtimeVersion === undefined) {
       try {
-        this.#version = await runtime.version();
+        this.#runtimeVersion = await runtime.version();
       } catch (error) {
         problems.push(`container runtime is down: ${describeError(error)}`);
       }
     }
     // Forget the version during an outage, because Docker may have been upgraded by the time it is reachable again.
-    if (problems.length > 0) this.#version = undefined;
+    if (problems.length > 0) this.#runtimeVersion = undefined;
     const node = await this.#getAndLabelNode();
     const oldStatus = node?.status ?? {};
     const shouldListImages = force && problems.length === 0;
@@ -196,7 +197,7 @@ export class NodeRegistration {
         nodeName,
         kubeletPort,
         kubeletVersion,
-        runtime: this.#version,
+        runtime: this.#runtimeVersion,
         images: images ?? reportedImages ?? [],
         problems,
         networkProblems: this.#options.networkProblems(),
@@ -217,9 +218,9 @@ export class NodeRegistration {
         status,
       });
       this.#declaredMetadataNodeUid = created.metadata.uid;
-      return { node: created, before: undefined, wrote: true };
+      return { node: created, previousNode: undefined, didWrite: true };
     }
-    if (!force && !statusesDiffer(node.status, status)) return { node, before: node, wrote: false };
+    if (!force && !statusesDiffer(node.status, status)) return { node, previousNode: node, didWrite: false };
     const written = await client.patch(
       nodeKind,
       { name: nodeName },
@@ -227,7 +228,7 @@ export class NodeRegistration {
       { status: statusPatch(oldStatus, status) },
       { subresource: "status" },
     );
-    return { node: written, before: node, wrote: true };
+    return { node: written, previousNode: node, didWrite: true };
   }
 
   /** Gets the Node and adds any missing labels. Returns undefined if it does not exist yet. */
@@ -312,7 +313,7 @@ export class NodeRegistration {
 }
 
 /** The event reasons for the start and end of each pressure condition. */
-const pressureReasons: Readonly<Record<PressureCondition, readonly [short: string, enough: string]>> = {
+const pressureReasons: Readonly<Record<PressureCondition, readonly [startReason: string, endReason: string]>> = {
   MemoryPressure: ["NodeHasInsufficientMemory", "NodeHasSufficientMemory"],
   DiskPressure: ["NodeHasDiskPressure", "NodeHasNoDiskPressure"],
   PIDPressure: ["NodeHasInsufficientPID", "NodeHasSufficientPID"],

@@ -81,7 +81,11 @@ export function nodeLabels(nodeName: string, hostInfo: HostInfo): Record<string,
 }
 
 type ConditionText = readonly [reason: string, message: string];
-const pressureTexts: readonly (readonly [PressureCondition, short: ConditionText, enough: ConditionText])[] = [
+const pressureTexts: readonly (readonly [
+  PressureCondition,
+  underPressure: ConditionText,
+  withoutPressure: ConditionText,
+])[] = [
   [
     "MemoryPressure",
     ["KubeletHasInsufficientMemory", "kubelet has insufficient memory available"],

@@ -44,12 +44,12 @@ export class CertificateSources {
 
   /** Like `sync`, but waits a few seconds for the first certificates. */
   async prepare(pod: Observed<Pod>): Promise<AllCertificateFiles> {
-    const { context, starting } = this.#podContext;
+    const { context, terminationSignal } = this.#podContext;
     let files = await this.sync(pod);
     for (const delayMs of pollDelaysMs) {
       const states = Object.values(this.#state?.certificates ?? {});
-      if (starting.aborted || !states.some(({ issued, pending }) => pending && !issued)) break;
-      await sleep(context.clock, delayMs, starting);
+      if (terminationSignal.aborted || !states.some(({ issued, pending }) => pending && !issued)) break;
+      await sleep(context.clock, delayMs, terminationSignal);
       files = await this.sync(pod);
     }
     return files;
@@ -108,7 +108,7 @@ export class CertificateSources {
     if (state.issued === undefined) return { problem: waitingProblem(projection, state) };
     const renewalWarning = lateRenewalEvent(projection, state, this.#podContext.context.clock.now());
     if (renewalWarning && renewalWarning.reason !== this.#reportedReasons.get(key))
-      this.#podContext.event("Warning", renewalWarning.reason, renewalWarning.message);
+      this.#podContext.recordEvent("Warning", renewalWarning.reason, renewalWarning.message);
     this.#reportedReasons.set(key, renewalWarning?.reason);
     const { keyPem, chainPem } = state.issued;
     const candidateFiles = [
@@ -125,7 +125,7 @@ export class CertificateSources {
    */
   get #path(): string {
     const { context, identity } = this.#podContext;
-    return `${context.directory.tmpfsDirectoryOf(identity.uid)}/.certificates.json`;
+    return `${context.kubeletRoot.tmpfsDirectoryOf(identity.uid)}/.certificates.json`;
   }
 
   async #load(): Promise<State> {

@@ -17,17 +17,17 @@ const hostPathKinds: Readonly<Record<string, { readonly kind: string; readonly l
 /** The dependencies for resolving and checking host paths. */
 export interface HostPaths {
   readonly files: PodFiles;
-  readonly directory: KubeletRoot;
+  readonly kubeletRoot: KubeletRoot;
 }
 
 /** Checks the path's type, creates it for the "OrCreate" types, and returns its location on this host. */
 export async function checkHostPath(
-  { files, directory }: HostPaths,
+  { files, kubeletRoot }: HostPaths,
   name: string,
   source: DeepReadonly<HostPathVolumeSource>,
 ): Promise<string> {
   const { type = "" } = source;
-  const path = directory.toHostPath(source.path);
+  const path = kubeletRoot.toHostPath(source.path);
   if (type === "" || type === "DirectoryOrCreate") {
     const kind = await files.kindOf(path);
     if (kind === undefined) await files.makeDirectory(path, 0o755);

@@ -9,17 +9,17 @@ import type { StoragePlugin, VolumeRequest } from "./storage_plugin.ts";
 import { VolumeError } from "./volume_error.ts";
 
 /** The directory of in-use markers: one empty subdirectory for each volume that the pod's containers may be using. */
-export const markersDir = (root: string) => `${root}/local-volumes`;
+export const markersDir = (podDirectory: string) => `${podDirectory}/local-volumes`;
 /**
  * The directory in which local volumes are bind-mounted, and where backup agents look for them. Older Wherry versions
  * kept the in-use markers here.
  */
-const mountsDir = (root: string) => `${root}/volumes/kubernetes.io~local-volume`;
+const mountsDir = (podDirectory: string) => `${podDirectory}/volumes/kubernetes.io~local-volume`;
 /** The directory of symlinks to block devices. */
-const devicesDir = (root: string) => `${root}/volumeDevices/kubernetes.io~local-volume`;
+const devicesDir = (podDirectory: string) => `${podDirectory}/volumeDevices/kubernetes.io~local-volume`;
 
 const pathOf = ({ persistent }: VolumeRequest) => persistent?.volume.spec.local?.path ?? "";
-const optionsOf = ({ persistent }: VolumeRequest) => persistent?.volume.spec.mountOptions ?? [];
+const mountOptionsOf = ({ persistent }: VolumeRequest) => persistent?.volume.spec.mountOptions ?? [];
 
 /**
  * Creates the plugin for `local` volumes. It never creates a missing path, because the path may be missing only because
@@ -37,11 +37,11 @@ export function localStorage(files: PodFiles): StoragePlugin {
   }
 
   async function applyFsGroup(request: VolumeRequest): Promise<void> {
-    const { pod, name, persistent, root, readOnly } = request;
+    const { pod, name, persistent, podDirectory, readOnly } = request;
     const group = fsGroupOf(pod);
     if (group === undefined || readOnly) return;
     // Do not change the group of a volume that another pod is using.
-    if (await isLocalVolumeInUse(files, root.slice(0, root.lastIndexOf("/")), name)) return;
+    if (await isLocalVolumeInUse(files, podDirectory.slice(0, podDirectory.lastIndexOf("/")), name)) return;
     // Default to OnRootMismatch for local-path volumes, so that their permissions are changed only once. Some databases
     // fail to start if their files are made group-writable again.
     const isProvisioned = persistent !== undefined && localPathLocation(persistent.volume) !== undefined;
@@ -54,14 +54,14 @@ export function localStorage(files: PodFiles): StoragePlugin {
    * of throwing it.
    */
   function publish(request: VolumeRequest, kind: string): Promise<VolumeError | undefined> {
-    const { name, root, signal } = request;
-    return podLocks.run(root, async () => {
+    const { name, podDirectory, signal } = request;
+    return podLocks.run(podDirectory, async () => {
       signal.throwIfAborted();
-      await files.makeDirectory(`${markersDir(root)}/${name}`, 0o700);
-      if (kind === "blockDevice") await files.link(`${devicesDir(root)}/${name}`, pathOf(request));
+      await files.makeDirectory(`${markersDir(podDirectory)}/${name}`, 0o700);
+      if (kind === "blockDevice") await files.link(`${devicesDir(podDirectory)}/${name}`, pathOf(request));
       if (kind !== "directory") return undefined;
       try {
-        await files.bindMount(pathOf(request), `${mountsDir(root)}/${name}`, optionsOf(request));
+        await files.bindMount(pathOf(request), `${mountsDir(podDirectory)}/${name}`, mountOptionsOf(request));
         return undefined;
       } catch (error) {
         const problem = `cannot mount it in the pod's directory, where backup agents read it: ${describeError(error)}`;
@@ -78,27 +78,28 @@ export function localStorage(files: PodFiles): StoragePlugin {
       const failure = await publish(request, kind);
       // Without mountOptions, containers mount the volume's path directly. A failed bind mount then does not block the
       // pod, and `refresh` reports it.
-      if (kind !== "directory" || optionsOf(request).length === 0) return pathOf(request);
+      if (kind !== "directory" || mountOptionsOf(request).length === 0) return pathOf(request);
       // With mountOptions, containers must use the bind mount, because only it has those options.
       if (failure !== undefined) throw failure;
-      return `${mountsDir(request.root)}/${request.name}`;
+      return `${mountsDir(request.podDirectory)}/${request.name}`;
     },
     /**
      * Creates the bind mount if it is missing, because an earlier attempt failed or an older Wherry version started the
      * pod.
      */
     async refresh(request) {
-      const { name, root } = request;
-      if (await files.isMounted(`${mountsDir(root)}/${name}`)) return;
-      if ((await files.list(devicesDir(root))).includes(name)) return;
+      const { name, podDirectory } = request;
+      if (await files.isMounted(`${mountsDir(podDirectory)}/${name}`)) return;
+      if ((await files.list(devicesDir(podDirectory))).includes(name)) return;
       const failure = await publish(request, await requireFileKind(request));
       if (failure !== undefined) throw failure;
     },
-    tearDown({ root }) {
-      return podLocks.run(root, async () => {
-        for (const name of await files.list(devicesDir(root))) await files.removeTree(`${devicesDir(root)}/${name}`);
+    tearDown({ podDirectory }) {
+      return podLocks.run(podDirectory, async () => {
+        for (const name of await files.list(devicesDir(podDirectory)))
+          await files.removeTree(`${devicesDir(podDirectory)}/${name}`);
         // Remove the markers last, because the provisioner may delete a volume as soon as its marker is gone.
-        for (const directory of [mountsDir(root), markersDir(root)])
+        for (const directory of [mountsDir(podDirectory), markersDir(podDirectory)])
           for (const name of await files.list(directory)) await files.unmount(`${directory}/${name}`);
       });
     },

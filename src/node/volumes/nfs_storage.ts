@@ -1,15 +1,15 @@
 import type { PodFiles } from "../host.ts";
 import type { StoragePlugin } from "./storage_plugin.ts";
 
-const directory = (root: string) => `${root}/volumes/kubernetes.io~nfs`;
+const nfsMountsDir = (podDirectory: string) => `${podDirectory}/volumes/kubernetes.io~nfs`;
 
 /** Creates the storage plugin for NFS volumes. An export is mounted separately for each pod. */
 export function nfsStorage(files: PodFiles): StoragePlugin {
   return {
     source: "nfs",
-    async setUp({ name, volume, persistent, readOnly, root, signal }) {
+    async setUp({ name, volume, persistent, readOnly, podDirectory, signal }) {
       const { server, path } = persistent?.volume.spec.nfs ?? volume.nfs ?? { server: "", path: "" };
-      const target = `${directory(root)}/${name}`;
+      const target = `${nfsMountsDir(podDirectory)}/${name}`;
       const options = [...(persistent?.volume.spec.mountOptions ?? []), ...(readOnly ? ["ro"] : [])];
       // An IPv6 address needs brackets.
       const host = server.includes(":") && !server.startsWith("[") ? `[${server}]` : server;
@@ -17,8 +17,9 @@ export function nfsStorage(files: PodFiles): StoragePlugin {
       await files.mountNetwork("nfs", `${host}:${path}`, target, options);
       return target;
     },
-    async tearDown({ root }) {
-      for (const name of await files.list(directory(root))) await files.unmount(`${directory(root)}/${name}`);
+    async tearDown({ podDirectory }) {
+      for (const name of await files.list(nfsMountsDir(podDirectory)))
+        await files.unmount(`${nfsMountsDir(podDirectory)}/${name}`);
     },
   };
 }

@@ -27,12 +27,16 @@ type Resolver = Pick<PodFiles, "resolve">;
  */
 export async function volumeUsingPath(files: Resolver, { spec }: Observed<Pod>, path: string) {
   const mounts = [...spec.containers, ...(spec.initContainers ?? [])].flatMap(({ volumeMounts = [] }) => volumeMounts);
-  const wanted = await files.resolve(path);
+  const resolvedPath = await files.resolve(path);
   for (const { name, hostPath } of spec.volumes ?? []) {
     if (hostPath === undefined) continue;
     for (const { subPath, readOnly } of mounts.filter((mount) => mount.name === name)) {
-      const mounted = await files.resolve(subPath ? `${hostPath.path}/${subPath}` : hostPath.path);
-      if (isWithin(mounted, wanted) || (isWithin(wanted, mounted) && !readOnly && !isSystemPath(mounted))) return name;
+      const mountedPath = await files.resolve(subPath ? `${hostPath.path}/${subPath}` : hostPath.path);
+      if (
+        isWithin(mountedPath, resolvedPath) ||
+        (isWithin(resolvedPath, mountedPath) && !readOnly && !isSystemPath(mountedPath))
+      )
+        return name;
     }
   }
   return undefined;

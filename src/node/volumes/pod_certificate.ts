@@ -98,7 +98,7 @@ async function checkRequest(
   if (outcome.type !== "Issued") {
     const outcomeText = outcome.type === "Denied" ? "was denied" : "failed";
     const problem = `PodCertificateRequest ${pending.name} for signer ${request.spec.signerName} ${outcomeText}: ${outcome.reason}: ${outcome.message}`;
-    podContext.event("Warning", outcome.type, problem);
+    podContext.recordEvent("Warning", outcome.type, problem);
     return { issued, rejected: { problem, atMs: clock.now() } };
   }
   const { certificateChain = "", beginRefreshAt = "", notAfter = "" } = request.status;

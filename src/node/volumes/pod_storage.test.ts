@@ -117,7 +117,11 @@ test("an unused volume is set up only when an ephemeral container mounts it", as
   expect(node.events("web").filter((event) => event.includes("FailedMount"))).toEqual([]);
   const lateConfigMap = { metadata: { namespace: "default", name: "late" }, data: { a: "1" } };
   await node.clock.complete(node.client.create(configMapKind, lateConfigMap), 1000);
-  await node.debug("web", { name: "debug", image: "busybox", volumeMounts: [{ name: "v", mountPath: "/v" }] });
+  await node.addEphemeralContainer("web", {
+    name: "debug",
+    image: "busybox",
+    volumeMounts: [{ name: "v", mountPath: "/v" }],
+  });
   const isDebugging = () =>
     [...node.docker.containers.values()].some(({ config, state }) => config.name === "debug" && state === "running");
   await node.until(isDebugging, "the debug container");

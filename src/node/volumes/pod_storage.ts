@@ -41,10 +41,10 @@ export class PodStorage {
   async setUp(
     pod: Observed<Pod>,
     volume: DeepReadonly<Volume>,
-    root: string,
+    podDirectory: string,
     signal: AbortSignal,
   ): Promise<MountedStorage> {
-    const request = { ...(await this.#resolve(pod, volume, root)), signal };
+    const request = { ...(await this.#resolve(pod, volume, podDirectory)), signal };
     const source = request.persistent?.volume.spec ?? volume;
     throwIfOnHold(request);
     if (request.persistent !== undefined) await this.#checkNodeAffinity(request.persistent.volume);
@@ -62,14 +62,19 @@ export class PodStorage {
    * Throws VolumeError if the volume is on hold, for example during a restore. Other failures are ignored, because they
    * must not prevent a container restart.
    */
-  async checkHold(pod: Observed<Pod>, volume: DeepReadonly<Volume>, root: string): Promise<void> {
-    const request = await this.#resolve(pod, volume, root).catch(() => undefined);
+  async checkHold(pod: Observed<Pod>, volume: DeepReadonly<Volume>, podDirectory: string): Promise<void> {
+    const request = await this.#resolve(pod, volume, podDirectory).catch(() => undefined);
     if (request !== undefined) throwIfOnHold(request);
   }
 
   /** Refreshes a running pod's volume. Throws VolumeError on failure. */
-  async refresh(pod: Observed<Pod>, volume: DeepReadonly<Volume>, root: string, signal: AbortSignal): Promise<void> {
-    const request = { ...(await this.#resolve(pod, volume, root)), signal };
+  async refresh(
+    pod: Observed<Pod>,
+    volume: DeepReadonly<Volume>,
+    podDirectory: string,
+    signal: AbortSignal,
+  ): Promise<void> {
+    const request = { ...(await this.#resolve(pod, volume, podDirectory)), signal };
     await this.#pluginFor(request.persistent?.volume.spec ?? volume)?.refresh?.(request);
   }
 
@@ -83,7 +88,7 @@ export class PodStorage {
   }
 
   /** Releases the pod's volumes. Call it after all of the pod's containers have exited. */
-  async tearDown(pod: { readonly uid: string; readonly root: string }): Promise<void> {
+  async tearDown(pod: { readonly uid: string; readonly podDirectory: string }): Promise<void> {
     for (const plugin of this.#plugins) await plugin.tearDown?.(pod);
   }
 
@@ -107,13 +112,13 @@ export class PodStorage {
   async #resolve(
     pod: Observed<Pod>,
     volume: DeepReadonly<Volume>,
-    root: string,
+    podDirectory: string,
   ): Promise<Omit<VolumeRequest, "signal">> {
     const { namespace = "", name: podName, uid } = pod.metadata;
     const claimName = claimNameOf(volume, podName);
     if (claimName === undefined) {
       const readOnly = (volume.nfs?.readOnly ?? volume.csi?.readOnly) === true;
-      return { pod, root, volume, name: volume.name, readOnly };
+      return { pod, podDirectory, volume, name: volume.name, readOnly };
     }
     const claimError = (reason: string) =>
       new ClaimError(volume.name, `error processing PVC ${namespace}/${claimName}: ${reason}`);
@@ -139,7 +144,7 @@ export class PodStorage {
     if (persistentVolume.spec.claimRef?.uid !== claim.metadata.uid)
       throw claimError(`PV ${volumeName} is bound to another PVC`);
     const readOnly = volume.persistentVolumeClaim?.readOnly === true;
-    return { pod, root, volume, name: volumeName, persistent: { volume: persistentVolume, claim }, readOnly };
+    return { pod, podDirectory, volume, name: volumeName, persistent: { volume: persistentVolume, claim }, readOnly };
   }
 }
 

@@ -272,7 +272,7 @@ function memorySize({ pod, allocatable }: EnvironmentSources, sizeLimit: string 
 /** Creates or updates the volume, and returns the host path that containers mount. Throws VolumeError on failure. */
 export async function setUpVolume(
   paths: HostPaths,
-  root: string,
+  podDirectory: string,
   volume: AnyVolume,
   sources: EnvironmentSources,
 ): Promise<string> {
@@ -281,7 +281,7 @@ export async function setUpVolume(
   try {
     if (volume.hostPath) return await checkHostPath(paths, volume.name, volume.hostPath);
     if (volume.emptyDir) {
-      const path = `${root}/volumes/kubernetes.io~empty-dir/${volume.name}`;
+      const path = `${podDirectory}/volumes/kubernetes.io~empty-dir/${volume.name}`;
       const { medium, sizeLimit } = volume.emptyDir;
       const hugePages = medium?.startsWith("HugePages") ? hugePagesOfMedium(sources.pod.spec, medium) : undefined;
       if (medium && medium !== "Memory" && hugePages === undefined)
@@ -290,7 +290,7 @@ export async function setUpVolume(
           `unknown storage medium "${medium}": use "Memory" or "HugePages", or omit it`,
         );
       await files.makeDirectory(path, group === undefined ? 0o777 : 0o2777, group);
-      if (medium === "Memory") await files.mountMemory(path, memorySize(sources, sizeLimit));
+      if (medium === "Memory") await files.mountTmpfs(path, memorySize(sources, sizeLimit));
       if (hugePages !== undefined) {
         const sizeBytes = Math.min(
           hugePages.limitBytes,
@@ -306,11 +306,11 @@ export async function setUpVolume(
         if (path.startsWith("/") || path.split("/").includes(".."))
           throw new VolumeError(volume.name, `the path "${path}" is outside the volume`);
       // If an earlier Wherry version started the pod, its containers still mount the volume's old location.
-      const legacyPath = `${root}/volumes/kubernetes.io~projected/${volume.name}`;
+      const legacyPath = `${podDirectory}/volumes/kubernetes.io~projected/${volume.name}`;
       const usesLegacyPath = (await files.kindOf(legacyPath)) !== undefined;
       const path = usesLegacyPath
         ? legacyPath
-        : `${paths.directory.tmpfsDirectoryOf(sources.pod.metadata.uid)}/${volume.name}`;
+        : `${paths.kubeletRoot.tmpfsDirectoryOf(sources.pod.metadata.uid)}/${volume.name}`;
       // Use the same directory modes as the Kubernetes kubelet: 0777 for a ConfigMap, which Kubernetes stores on disk,
       // and 1777 for the other types, which it stores on tmpfs. These permissive modes are harmless, because the mounts
       // are read-only.

@@ -26,7 +26,7 @@ export class PodTokens {
   /** The last tokens, or undefined if none were fetched since the kubelet started. */
   #lastTokens: EnvironmentSources["token"] | undefined;
   /** When the tokens must be renewed, on the monotonic clock. */
-  #dueMs = 0;
+  #renewAtMs = 0;
 
   constructor(podContext: PodContext) {
     this.#podContext = podContext;
@@ -37,11 +37,12 @@ export class PodTokens {
     const { client, clock } = this.#podContext.context;
     const { namespace, name, uid } = this.#podContext.identity;
     const projectionsByKey = new Map(tokenProjections(pod.spec.volumes ?? []).map((each) => [keyOf(each), each]));
-    const seconds = [...projectionsByKey.values()].map(
+    const lifetimesSeconds = [...projectionsByKey.values()].map(
       ({ expirationSeconds = defaultExpirationSeconds }) => expirationSeconds,
     );
-    const dueMs =
-      clock.monotonicMs() + Math.min(maxRenewalMs, ...seconds.map((each) => Number(each) * 1000 * renewalFraction));
+    const renewAtMs =
+      clock.monotonicMs() +
+      Math.min(maxRenewalMs, ...lifetimesSeconds.map((each) => Number(each) * 1000 * renewalFraction));
     const account = { namespace, name: pod.spec.serviceAccountName || "default" };
     const tokens = new Map<string, string>();
     await Promise.all(
@@ -54,7 +55,7 @@ export class PodTokens {
         tokens.set(key, token);
       }),
     );
-    this.#dueMs = dueMs;
+    this.#renewAtMs = renewAtMs;
     this.#lastTokens = (projection) => tokens.get(keyOf(projection)) ?? "";
     return this.#lastTokens;
   }
@@ -62,12 +63,12 @@ export class PodTokens {
   /** Returns the last tokens, and renews them if they are due. If the renewal fails, the last tokens are still used. */
   async current(pod: Observed<Pod>): Promise<EnvironmentSources["token"]> {
     const now = this.#podContext.context.clock.monotonicMs();
-    if (this.#lastTokens !== undefined && this.#dueMs > now) return this.#lastTokens;
+    if (this.#lastTokens !== undefined && this.#renewAtMs > now) return this.#lastTokens;
     try {
       return await this.fetch(pod);
     } catch (error) {
       if (this.#lastTokens === undefined) throw error;
-      this.#dueMs = now + retryMs;
+      this.#renewAtMs = now + retryMs;
       this.#podContext.log.warn("cannot renew the pod's service account tokens; retrying", {
         error: describeError(error),
       });

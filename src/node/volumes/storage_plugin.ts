@@ -18,7 +18,7 @@ export interface VolumeRequest {
    * The pod's directory, such as "/var/lib/wherry/kubelet/pods/UID". Its mounts are below
    * `volumes/kubernetes.io~SOURCE/`.
    */
-  readonly root: string;
+  readonly podDirectory: string;
   /** The name used in events: the PersistentVolume's name, or the name in the pod for an inline volume. */
   readonly name: string;
   /** The volume in the pod's spec. */
@@ -63,5 +63,5 @@ export interface StoragePlugin {
    * pod's directory, because the API objects may be gone and Wherry may have restarted. It must be idempotent. If it
    * throws, the directory stays and the call is retried.
    */
-  tearDown?(pod: { readonly uid: string; readonly root: string }): Promise<void>;
+  tearDown?(pod: { readonly uid: string; readonly podDirectory: string }): Promise<void>;
 }

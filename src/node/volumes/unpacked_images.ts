@@ -26,9 +26,11 @@ export class UnpackedImages {
   /** Returns the path of a volume that is already set up. A pod keeps the same image even if the tag has moved. */
   async find(podUid: string, volume: string): Promise<string | undefined> {
     for (const name of await this.#files.list(this.#directory)) {
-      const base = `${this.#directory}/${name}`;
-      const isUser = (await this.#files.kindOf(`${base}/users/${userEntryName(podUid, volume)}`)) !== undefined;
-      if (isUser && (await this.#files.kindOf(`${base}/root`)) !== undefined) return `${base}/root`;
+      const imageDirectory = `${this.#directory}/${name}`;
+      const isUsedByPod =
+        (await this.#files.kindOf(`${imageDirectory}/users/${userEntryName(podUid, volume)}`)) !== undefined;
+      if (isUsedByPod && (await this.#files.kindOf(`${imageDirectory}/root`)) !== undefined)
+        return `${imageDirectory}/root`;
     }
     return undefined;
   }
@@ -37,21 +39,21 @@ export class UnpackedImages {
   setUp(podUid: string, volume: string, imageId: string, signal: AbortSignal): Promise<string> {
     const files = this.#files;
     const name = imageId.replace(/\W/g, "-");
-    const base = `${this.#directory}/${name}`;
+    const imageDirectory = `${this.#directory}/${name}`;
     return this.#mutex.run(name, async () => {
       try {
         // Restrict the directory to root, because an image may contain setuid files that host users must not run.
         await files.makeDirectory(this.#directory, 0o700);
-        if ((await files.kindOf(`${base}/root`)) === undefined) {
-          await files.removeTree(`${base}/partial`);
-          await files.makeDirectory(`${base}/partial`, 0o755);
-          await this.#runtime.unpackImage(imageId, `${base}/partial`, signal);
-          await files.moveDirectory(`${base}/partial`, `${base}/root`);
+        if ((await files.kindOf(`${imageDirectory}/root`)) === undefined) {
+          await files.removeTree(`${imageDirectory}/partial`);
+          await files.makeDirectory(`${imageDirectory}/partial`, 0o755);
+          await this.#runtime.unpackImage(imageId, `${imageDirectory}/partial`, signal);
+          await files.moveDirectory(`${imageDirectory}/partial`, `${imageDirectory}/root`);
         }
-        await files.writeFile(`${base}/users/${userEntryName(podUid, volume)}`, new Uint8Array(), 0o600);
-        return `${base}/root`;
+        await files.writeFile(`${imageDirectory}/users/${userEntryName(podUid, volume)}`, new Uint8Array(), 0o600);
+        return `${imageDirectory}/root`;
       } catch (error) {
-        await this.#removeIfUnused(base).catch(() => undefined);
+        await this.#removeIfUnused(imageDirectory).catch(() => undefined);
         throw new VolumeError(volume, describeError(error), error);
       }
     });
@@ -70,20 +72,20 @@ export class UnpackedImages {
   async #release(matches: (podUid: string) => boolean, checkAllImages: boolean): Promise<void> {
     const files = this.#files;
     for (const name of await files.list(this.#directory)) {
-      const base = `${this.#directory}/${name}`;
-      const users = (await files.list(`${base}/users`)).filter((user) => matches(user.split("_")[0] ?? ""));
+      const imageDirectory = `${this.#directory}/${name}`;
+      const users = (await files.list(`${imageDirectory}/users`)).filter((user) => matches(user.split("_")[0] ?? ""));
       if (users.length === 0 && !checkAllImages) continue;
       await this.#mutex.run(name, async () => {
-        for (const user of users) await files.removeTree(`${base}/users/${user}`);
-        await this.#removeIfUnused(base);
+        for (const user of users) await files.removeTree(`${imageDirectory}/users/${user}`);
+        await this.#removeIfUnused(imageDirectory);
       });
     }
   }
 
-  async #removeIfUnused(base: string): Promise<void> {
-    if ((await this.#files.list(`${base}/users`)).length > 0) return;
+  async #removeIfUnused(imageDirectory: string): Promise<void> {
+    if ((await this.#files.list(`${imageDirectory}/users`)).length > 0) return;
     // Rename before deleting, so that a crash cannot leave a partly deleted image that looks complete.
-    await this.#files.moveDirectory(`${base}/root`, `${base}/partial`);
-    await this.#files.removeTree(base);
+    await this.#files.moveDirectory(`${imageDirectory}/root`, `${imageDirectory}/partial`);
+    await this.#files.removeTree(imageDirectory);
   }
 }

@@ -133,7 +133,7 @@ async function load({ dataDir, nodeName }: Config, env: IdentityEnv) {
     const state = AgentState.parse(JSON.parse(await readText(env, agentStatePath(dataDir))));
     const pem = (name: string) => readText(env, `${dataDir}/pki/${name}`);
     const [caPem, certificatePem, key] = await Promise.all([pem("ca.crt"), pem("node.crt"), pem("node.key")]);
-    if (!(await env.pki.matches({ certificatePem, privateKeyPem: key })))
+    if (!(await env.pki.keyMatchesCertificate({ certificatePem, privateKeyPem: key })))
       throw new Error("pki/node.crt does not belong to pki/node.key");
     return { joinedAs: state.nodeName, key, grant: { caPem, certificatePem, settings: state.settings } };
   };

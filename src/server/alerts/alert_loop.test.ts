@@ -109,7 +109,7 @@ test("sends an alert and its resolution once to every target, even across a lead
       "harbour: the node n2 is not ready",
       "harbour: resolved: the node n2 is not ready",
     ]);
-    expect(harness.mails[0]).toMatchObject({ to: ["ops@example.com"], mustEncrypt: true });
+    expect(harness.mails[0]).toMatchObject({ to: ["ops@example.com"], requireTls: true });
   }));
 
 test("still writes the legacy severity field in webhook payloads and in the stored state", () =>

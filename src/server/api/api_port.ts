@@ -264,7 +264,7 @@ export async function renewCertificate(
       if (watching !== undefined) await saveAddedNames(disk, config.dataDir, addedNames);
       const renewed = await loadCertificate(options, config, env);
       if (renewed.certificatePem === currentPem) continue;
-      listening.renew(renewed);
+      listening.replaceCertificate(renewed);
       currentPem = renewed.certificatePem;
       log.info("renewed the API server's certificate", { area: "api" });
     } catch (error) {

@@ -1,7 +1,11 @@
 /** The flags of `wherry up` for eviction and image garbage collection, named after the kubelet's settings. */
 import { z } from "zod";
 import { describeError } from "../../env/log.ts";
-import { defaultThresholdFlags, type EvictionSettings, periodMs } from "../../node/eviction/settings.ts";
+import {
+  defaultThresholdFlags,
+  type EvictionSettings,
+  parseNonNegativeDurationMs,
+} from "../../node/eviction/settings.ts";
 import { parseThresholds } from "../../node/eviction/thresholds.ts";
 import { ConfigError, type Setting } from "./settings.ts";
 
@@ -61,7 +65,7 @@ export const evictionFlags: readonly Setting[] = [
 ];
 
 export const period = z.string().transform((text, context) => {
-  const ms = periodMs(text);
+  const ms = parseNonNegativeDurationMs(text);
   if (ms !== undefined) return ms;
   context.addIssue({ code: "custom", message: "must be a duration such as 5m0s" });
   return z.NEVER;

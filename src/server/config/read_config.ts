@@ -1,7 +1,7 @@
 /** Validates the settings of `wherry up`, and turns them into a Config. */
 
 import { z } from "zod";
-import { periodMs } from "../../node/eviction/settings.ts";
+import { parseNonNegativeDurationMs } from "../../node/eviction/settings.ts";
 import { acmeFlagShapes, acmeSettingsOf } from "./acme_flags.ts";
 import { addressFlagShapes, addressSettingsOf } from "./address_flags.ts";
 import { agentShape, checkAgentSettings } from "./agent_flags.ts";
@@ -71,7 +71,9 @@ const Settings = z.strictObject({
   "trash-retention": z.coerce
     .string()
     .default("7d")
-    .transform((text) => (/^\d{1,5}d$/.test(text) ? Number.parseInt(text, 10) * 86_400_000 : periodMs(text)))
+    .transform((text) =>
+      /^\d{1,5}d$/.test(text) ? Number.parseInt(text, 10) * 86_400_000 : parseNonNegativeDurationMs(text),
+    )
     .pipe(z.number({ error: "must be a duration such as 12h or 7d, or 0 to turn the trash off" })),
   recover: z.enum(["snapshot", "majority"], { error: "must be snapshot or majority" }).optional(),
   ...restoreFlagShapes,

@@ -110,14 +110,14 @@ export async function startKubelet(
     paused: env.freezer,
     podNetwork: env.podNetwork,
     policies: startNetworkPolicies(access, podCidr, proxy, config, env, lifecycle),
-    power: env.shutdownInhibitor,
+    shutdownInhibitor: env.shutdownInhibitor,
     files: env.podFiles,
     pki: env.pki,
     plugins: env.plugins,
     storagePlugins,
     dialer: env.dialer,
     http: env.httpClient,
-    gate: proxy ?? noEndpointGate,
+    endpointGate: proxy ?? noEndpointGate,
     clock: env.clock,
     random: env.random,
     log: env.log,
@@ -163,8 +163,17 @@ async function withImageVolumes(
   if (dockerVolumes === undefined) return runtime;
   const { client, clusterUid } = access;
   const docker = dockerVolumes(clusterUid);
-  const discard = imageVolumeTrash({ trash, docker, disk, directories });
-  const options = { client, docker, discard, pods, nodeName, clock, random, log: log.with({ area: "image-volumes" }) };
+  const moveToTrash = imageVolumeTrash({ trash, docker, disk, directories });
+  const options = {
+    client,
+    docker,
+    moveToTrash,
+    pods,
+    nodeName,
+    clock,
+    random,
+    log: log.with({ area: "image-volumes" }),
+  };
   const volumes = new ImageVolumes(options);
   const running = Promise.all([
     volumes.adoptExisting(lifecycle.stopSignal),
@@ -246,7 +255,7 @@ export function startLocalStorage(
   lifecycle: Lifecycle,
 ): void {
   const { clock, random, log, podFiles, storageDirectories } = env;
-  const { pods: podsDir } = new KubeletRoot(config.dataDir);
+  const { podsDir } = new KubeletRoot(config.dataDir);
   const running = runLocalPathProvisioner(
     {
       client: access.storageClient,
@@ -257,7 +266,7 @@ export function startLocalStorage(
       nodeName: config.nodeName,
       baseDirectory: config.localStoragePath,
       isInUse: (volumeName) => isLocalVolumeInUse(podFiles, podsDir, volumeName),
-      discard: (path, volume) => trash.put({ path, volume, reason: "deleted" }),
+      moveToTrash: (path, volume) => trash.put({ path, volume, reason: "deleted" }),
     },
     lifecycle.stopSignal,
   );

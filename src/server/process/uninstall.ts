@@ -23,7 +23,7 @@ import { removeUnlessMounted } from "../../env/real/fs/mount_safe_remove.ts";
 import { unmountAll } from "../../env/real/fs/mounts.ts";
 import { realPodFiles } from "../../env/real/fs/pod_files.ts";
 import { installedFiles, isPackaged, removeInstallation, stopService } from "../../env/real/host/installation.ts";
-import { logindSettings, oldLogindSettings } from "../../env/real/host/shutdown_inhibitor.ts";
+import { logindDropInPath, oldLogindDropInPath } from "../../env/real/host/shutdown_inhibitor.ts";
 import { LoadBalancerAddresses } from "../../env/real/net/load_balancer_addresses.ts";
 import { removeBrokenLogLinks } from "../../node/container/log_links.ts";
 import type { ContainerRuntime } from "../../node/container/runtime.ts";
@@ -221,10 +221,10 @@ async function removeEntry(path: string, print: (line: string) => Promise<void>)
 async function removeNetwork(dataDir: string, log: Log, print: (line: string) => Promise<void>): Promise<void> {
   await print("Removed the proxy and its rules.");
   await createPodNetwork(log, defaultPrivateAddress, join(dataDir, "wireguard.key")).removeNode();
-  await new LoadBalancerAddresses(log).hold([]);
+  await new LoadBalancerAddresses(log).setAddresses([]);
   await removePolicies();
   await print("Removed the pod network.");
-  for (const path of [logindSettings, oldLogindSettings]) await rm(path, { force: true });
+  for (const path of [logindDropInPath, oldLogindDropInPath]) await rm(path, { force: true });
 }
 
 /** Resolves to whether the directory was removed. A mount point cannot be removed, which is not an error. */

@@ -22,7 +22,7 @@ export function startPool({ client, caller, handlers, config, env, runtime, life
   const { clock, random, pool, podFiles: files } = env;
   const { nodeName } = config;
   const log = env.log.with({ area: "pool" });
-  const podsDir = new KubeletRoot(config.dataDir).pods;
+  const podsDir = new KubeletRoot(config.dataDir).podsDir;
   const informers = new Informers({ client, clock, random, log });
   const options = {
     client,
@@ -57,7 +57,7 @@ export function startPool({ client, caller, handlers, config, env, runtime, life
   const maintenance = new PoolMaintenance(options);
   lifecycle.run("pool maintenance", maintenance.run(lifecycle.stopSignal));
   informers.start(lifecycle.stopSignal);
-  lifecycle.run("pool informers", informers.ended());
+  lifecycle.run("pool informers", informers.stopped());
   const beforeMount: MountCheck[] = [];
   const plugin = poolStoragePlugin({ client, pool, files, nodeName, podsDir, beforeMount });
   return { plugin, beforeMount, volumes: options.volumes, maintenance };

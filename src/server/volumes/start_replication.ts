@@ -26,7 +26,7 @@ export function startReplication(
   { volumes, beforeMount }: { volumes: Informer<PersistentVolume>; beforeMount: MountCheck[] },
   trash: Trash,
 ): void {
-  const podsDir = new KubeletRoot(config.dataDir).pods;
+  const podsDir = new KubeletRoot(config.dataDir).podsDir;
   const log = env.log.with({ area: "replication" });
   const isFenced = (podUid: string) => fence.isFrozen(podUid);
   const snapshotEffects = { pool: env.pool, runtime, freezer: env.freezer, files: env.podFiles, podsDir, isFenced };

@@ -40,9 +40,9 @@ export function startRestore(context: VolumeContext, trash: Trash): void {
   if (restic === undefined || files === undefined) return;
   const docker = env.dockerVolumes?.(clusterUid);
   const isInUse = async ({ volume, dockerVolume }: Target) => {
-    const users = dockerVolume === undefined ? undefined : await docker?.usersOf(dockerVolume);
+    const users = dockerVolume === undefined ? undefined : await docker?.containersUsing(dockerVolume);
     if (users?.some(({ state }) => state === "running" || state === "paused")) return true;
-    return isLocalVolumeInUse(env.podFiles, new KubeletRoot(config.dataDir).pods, volume);
+    return isLocalVolumeInUse(env.podFiles, new KubeletRoot(config.dataDir).podsDir, volume);
   };
   serveRestore(handlers, {
     ...{ restic, files, clock, random, pool, trash, runtime, docker, isInUse },

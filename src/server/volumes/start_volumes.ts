@@ -18,7 +18,7 @@ import type { VolumeContext } from "./volume_context.ts";
  */
 export async function startVolumes(context: VolumeContext) {
   const { handlers, config, env } = context;
-  serveVolumeUse(handlers, env.podFiles, new KubeletRoot(config.dataDir).pods);
+  serveVolumeUse(handlers, env.podFiles, new KubeletRoot(config.dataDir).podsDir);
   registerBackupHandlers(context);
   const trash = startTrash(context);
   const pool = startPool(context, trash);

@@ -37,7 +37,7 @@ export class SimDockerVolumes implements DockerVolumes {
   }
 
   /** Returns the paths of the image's VOLUME instructions. */
-  async declaredBy(image: string): Promise<string[]> {
+  async declaredVolumePaths(image: string): Promise<string[]> {
     const path = this.#volumePathOf(image);
     return path === undefined ? [] : [path];
   }
@@ -46,7 +46,7 @@ export class SimDockerVolumes implements DockerVolumes {
     return this.containers().findLast(({ config }) => config.pod.uid === podUid && config.name === name);
   }
 
-  async usersOf(volume: string) {
+  async containersUsing(volume: string) {
     return this.containers().filter(({ volumes }) => volumes.some(({ name }) => name === volume));
   }
 

@@ -21,7 +21,7 @@ export class SimFreezer implements Freezer {
     return this.#paused.has(containerId);
   }
 
-  untilThawed(containerId: string): Promise<void> | undefined {
+  untilUnpaused(containerId: string): Promise<void> | undefined {
     return this.#paused.get(containerId)?.promise;
   }
 
@@ -32,7 +32,7 @@ export class SimFreezer implements Freezer {
   async whileFrozen<T>(containerIds: readonly string[], _limitMs: number, work: () => Promise<T>): Promise<T> {
     if (this.problem !== undefined) throw new Error(this.problem);
     while (containerIds.some((id) => this.isPaused(id)))
-      await Promise.all(containerIds.map((id) => this.untilThawed(id)));
+      await Promise.all(containerIds.map((id) => this.untilUnpaused(id)));
     for (const id of containerIds) this.#paused.set(id, Promise.withResolvers());
     try {
       await sleep(this.#clock, 5);

@@ -87,7 +87,7 @@ export class SimPodFiles implements PodFiles {
     return this.directories.has(path) ? "directory" : undefined;
   }
 
-  async mountMemory(path: string): Promise<void> {
+  async mountTmpfs(path: string): Promise<void> {
     this.inMemory.add(path);
   }
 
@@ -125,7 +125,7 @@ export class SimPodFiles implements PodFiles {
   /** Mounts with private propagation: containers do not see later mounts below them. */
   readonly privateMounts = new Set<string>();
 
-  async canFollowMounts(path: string): Promise<boolean> {
+  async receivesMountPropagation(path: string): Promise<boolean> {
     return !this.privateMounts.has(path);
   }
 
@@ -163,7 +163,10 @@ export class SimPower implements ShutdownInhibitor {
   maxDelaySeconds = Number.POSITIVE_INFINITY;
   shutDown: () => void = () => {};
 
-  shutdown(seconds: number, signal: AbortSignal): Promise<{ readonly seconds: number; release(): void } | undefined> {
+  waitForShutdown(
+    seconds: number,
+    signal: AbortSignal,
+  ): Promise<{ readonly seconds: number; release(): void } | undefined> {
     this.isWatched = true;
     const release = () => {
       this.isReleased = true;

@@ -27,7 +27,7 @@ export class SimulatedHttp implements HttpServer {
     this.#handlers.set(port, handler);
     return {
       port,
-      renew: () => undefined,
+      replaceCertificate: () => undefined,
       close: async () => {
         this.#handlers.delete(port);
       },

@@ -25,7 +25,7 @@ export class SimAddresses implements AddressLink {
     return this.#held.map(({ address }) => address);
   }
 
-  async hold(addresses: readonly HeldAddress[]): Promise<void> {
+  async setAddresses(addresses: readonly HeldAddress[]): Promise<void> {
     const before = this.held;
     this.#held = addresses;
     for (const { address } of addresses) if (!before.includes(address)) this.announce(address);
@@ -48,7 +48,7 @@ export class SimAddresses implements AddressLink {
 
   /** Simulates the death of the node's process, which releases the shared addresses. */
   processDied(): void {
-    this.#held = this.#held.filter(({ isShared }) => !isShared);
+    this.#held = this.#held.filter(({ hasStandby }) => !hasStandby);
   }
 
   /** Simulates a power failure, which releases all addresses. */

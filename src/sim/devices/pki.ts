@@ -88,7 +88,7 @@ export class SimulatedPki implements Pki {
     return names;
   }
 
-  async certify(_ca: KeyPair, requestPem: string, options: SigningOptions): Promise<string> {
+  async signRequest(_ca: KeyPair, requestPem: string, options: SigningOptions): Promise<string> {
     const { usages, validSeconds } = options;
     const request = { ...(await this.readRequest(requestPem)), usages, validDays: (validSeconds * 1000) / dayMs };
     return this.#createKeyPair(request).certificatePem;
@@ -99,7 +99,7 @@ export class SimulatedPki implements Pki {
     return certificate.notBefore >= ca.notBefore;
   }
 
-  async matches({ certificatePem, privateKeyPem }: KeyPair): Promise<boolean> {
+  async keyMatchesCertificate({ certificatePem, privateKeyPem }: KeyPair): Promise<boolean> {
     return (await this.inspect(certificatePem)).publicKeySha256 === privateKeyPem;
   }
 

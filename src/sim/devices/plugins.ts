@@ -64,7 +64,7 @@ export class SimPlugins implements PluginLink {
     for (const { directory, changed } of this.#watchers) if (path.startsWith(`${directory}/`)) changed();
   }
 
-  async sockets(directory: string): Promise<readonly PluginSocket[]> {
+  async listSockets(directory: string): Promise<readonly PluginSocket[]> {
     return [...this.#plugins].flatMap(([path, { id }]) => (path.startsWith(`${directory}/`) ? [{ path, id }] : []));
   }
 

@@ -12,13 +12,13 @@ containerRuntimeContract("the simulated engine", async () => {
     runtime: engine.forCluster("ours"),
     otherCluster: engine.forCluster("theirs"),
     newUid: () => `uid-${++uid}`,
-    programs: {
+    commands: {
       image: "busybox:latest",
-      forever: ["sim"],
+      runsUntilSigterm: ["sim"],
       ignoresSigterm: ["sim", "ignore-sigterm"],
       printAndExit: (out, err, code) => ["sim", "print", out, "print-error", err, "exit", String(code)],
-      copy: ["sim", "copy"],
-      absent: ["/no/such/program"],
+      copiesStdin: ["sim", "copy"],
+      nonexistent: ["/no/such/program"],
     },
   };
 });

@@ -37,7 +37,7 @@ export class SimStorageDirectories implements StorageDirectories {
     return this.#files.list(path);
   }
 
-  async limit(path: string, bytes: number): Promise<boolean> {
+  async setQuota(path: string, bytes: number): Promise<boolean> {
     if (this.hasQuotas) this.limits.set(path, bytes);
     return this.hasQuotas;
   }

@@ -67,9 +67,9 @@ function fakeDockerVolumes({ engine, files }: SimulatedNode): DockerVolumes {
     }));
   const existingVolumes = new Set<string>();
   return {
-    declaredBy: async () => ["/image"],
+    declaredVolumePaths: async () => ["/image"],
     newestContainer: async (podUid) => containers().findLast(({ config }) => config.pod.uid === podUid),
-    usersOf: async (volume) => containers().filter((one) => one.volumes.some(({ name }) => name === volume)),
+    containersUsing: async (volume) => containers().filter((one) => one.volumes.some(({ name }) => name === volume)),
     exists: async (volume) => existingVolumes.has(volume),
     async ensure(volume) {
       if (!existingVolumes.has(volume) && !files.directories.has(dockerPath(volume)))

@@ -64,9 +64,9 @@ export function fencedRuntime(runtime: ContainerRuntime, options: FencedRuntimeO
       await runtime.startContainer(id);
     },
     async exec(id, execOptions) {
-      await options.paused?.untilThawed(id);
+      await options.paused?.untilUnpaused(id);
       return runtime.exec(id, execOptions).catch(async (error: unknown) => {
-        const thawed = options.paused?.untilThawed(id);
+        const thawed = options.paused?.untilUnpaused(id);
         if (thawed === undefined) throw error;
         await thawed;
         return runtime.exec(id, execOptions);

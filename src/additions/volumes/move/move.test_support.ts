@@ -78,7 +78,7 @@ export async function startMoveFixture(sim: Simulation, restartPolicy = "Always"
         remove: async (path) => void directories.delete(path),
         move: () => Promise.reject(new Error("a move does not use this")),
         removeEmpty: async () => false,
-        limit: async () => false,
+        setQuota: async () => false,
         freeBytes: async () => disk.freeBytes,
         list: async (path) =>
           directories.get(path)

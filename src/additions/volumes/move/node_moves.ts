@@ -234,7 +234,7 @@ export class NodeMoves {
     await directories.create(staging);
     // A volume for a container image's VOLUME path gets no size limit, because its declared capacity is a placeholder.
     if (imageVolumeOf({ metadata }) !== undefined) return;
-    await directories.limit(staging, integerValue(parseQuantity(spec.capacity?.storage ?? "0")));
+    await directories.setQuota(staging, integerValue(parseQuantity(spec.capacity?.storage ?? "0")));
   }
 
   async #copyLive(attempt: Attempt, context: OperationContext<CopyProgress>): Promise<CopyProgress> {

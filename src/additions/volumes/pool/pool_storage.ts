@@ -55,19 +55,19 @@ export function poolStoragePlugin(options: PoolStorageOptions): StoragePlugin {
   return {
     source: "csi",
     driver: replicatedDriver,
-    async setUp({ name, pod, root, readOnly, persistent, signal }) {
+    async setUp({ name, pod, podDirectory, readOnly, persistent, signal }) {
       if (persistent === undefined) throw new VolumeError(name, `${replicatedDriver} needs a PersistentVolumeClaim`);
       const isShared = await isLocalVolumeInUse(files, podsDir, name);
-      const hadMarker = (await files.list(markersDir(root))).includes(name);
+      const hadMarker = (await files.list(markersDir(podDirectory))).includes(name);
       // Create the pod's in-use marker before reading the volume's replication state. Because of this order, code that
       // changes the state and then finds no marker can be sure that every later pod sees the change. The local volume
       // plugin removes the marker when the pod is torn down.
       signal.throwIfAborted();
-      await files.makeDirectory(`${markersDir(root)}/${name}`, 0o700);
+      await files.makeDirectory(`${markersDir(podDirectory)}/${name}`, 0o700);
       try {
         await checkMountable(name);
       } catch (error) {
-        if (!hadMarker) await files.removeTree(`${markersDir(root)}/${name}`);
+        if (!hadMarker) await files.removeTree(`${markersDir(podDirectory)}/${name}`);
         throw error;
       }
       const fsGroup = fsGroupOf(pod);

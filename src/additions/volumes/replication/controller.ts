@@ -136,5 +136,5 @@ export async function runReplicaController(options: ReplicaControllerOptions, si
   informers.start(signal);
   const synced = [volumes.synced];
   await runController({ name: "replica-controller", clock, log, queue, synced, workers: 8, reconcile }, signal);
-  await informers.ended();
+  await informers.stopped();
 }

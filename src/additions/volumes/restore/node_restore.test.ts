@@ -64,7 +64,7 @@ function createHost(changes: Partial<NodeRestoreOptions> = {}) {
     ...{ nodeName: "n1", clock: realClock, random: realRandom, log: silentLog, restic: copyingRestic },
     // Skip syncing, because it takes seconds on a busy test host.
     files: { ...realRestoreFiles, sync: async () => {} },
-    directories: { limit: async () => false },
+    directories: { setQuota: async () => false },
     pool: {} as Pool,
     isInUse: async () => false,
     trash: {

@@ -25,7 +25,7 @@ export interface NodeRestoreOptions {
   readonly nodeName: string;
   readonly restic: Restic;
   readonly files: RestoreFiles;
-  readonly directories: Pick<StorageDirectories, "limit">;
+  readonly directories: Pick<StorageDirectories, "setQuota">;
   readonly trash: Pick<Trash, "put" | "markRestored">;
   readonly pool: Pool;
   readonly isInUse: (target: Target) => Promise<boolean>;
@@ -92,7 +92,7 @@ export class NodeRestore {
         await files.makeDirectory(root);
         // Files belong to a project quota only if it was set before they were created.
         if (target.directory !== undefined && target.limitBytes !== undefined && path === undefined)
-          await directories.limit(root, target.limitBytes);
+          await directories.setQuota(root, target.limitBytes);
         await withProgress(this.#options, directory, bytes, context, (onProgress) =>
           repository.restore(snapshot, output, { path, onProgress: ({ doneBytes }) => onProgress(doneBytes) }),
         );

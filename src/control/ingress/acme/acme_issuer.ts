@@ -250,7 +250,7 @@ export class AcmeIssuer {
    */
   async #verify(pair: KeyPair, hosts: readonly string[]): Promise<boolean> {
     const { pki } = this.#options;
-    const info = (await pki.matches(pair)) ? await pki.inspect(pair.certificatePem) : undefined;
+    const info = (await pki.keyMatchesCertificate(pair)) ? await pki.inspect(pair.certificatePem) : undefined;
     if (info === undefined || !hosts.every((host) => matchesHost(info.dnsNames, host)))
       throw new AcmeError("the CA returned a certificate for another key or other hosts", "badCertificate");
     return renewalTimeMs({ notBeforeMs: info.notBefore, notAfterMs: info.notAfter }) <= this.#context.clock.now();

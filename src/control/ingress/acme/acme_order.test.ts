@@ -50,7 +50,7 @@ test("an order succeeds despite stale nonces and a 503", async () => {
   const pair = await fixture.order(...hosts);
   expect(await pki.inspect(pair.certificatePem)).toMatchObject({ dnsNames: hosts });
   expect(await pki.isIssuedBy(pair.certificatePem, fixture.ca.caPem)).toBe(true);
-  expect(await pki.matches(pair)).toBe(true);
+  expect(await pki.keyMatchesCertificate(pair)).toBe(true);
   await fixture.order(...hosts);
   expect(fixture.ca.calls).toEqual(["newAccount 201", ...Array(3).fill(`newOrder ${hosts}`)]);
 });

@@ -151,7 +151,7 @@ export async function startTestCa(
       const { dnsNames } = await pki.readRequest(pem);
       if (dnsNames.join() !== order.hosts.join()) return respondWithProblem("badCSR", "the request is for other names");
       const signingOptions = { usages: ["server"], keyEncipherment: false, validSeconds: days * 86_400 } as const;
-      order.certificate = (await pki.certify(root, pem, signingOptions)) + root.certificatePem;
+      order.certificate = (await pki.signRequest(root, pem, signingOptions)) + root.certificatePem;
       return respond(200, orderBody(Number(number)));
     }
     return respond(200, order.certificate ?? "");

@@ -36,8 +36,8 @@ async function canonicalPath(path: string): Promise<string> {
 export async function mountsBelow(path: string): Promise<string[]> {
   const top = await canonicalPath(path);
   return (await mountPoints())
-    .map((point) => point.path)
-    .filter((point) => point === top || point.startsWith(`${top}/`))
+    .map((mountPoint) => mountPoint.path)
+    .filter((mountPoint) => mountPoint === top || mountPoint.startsWith(`${top}/`))
     .reverse();
 }
 
@@ -52,15 +52,15 @@ export async function unmountAll(path: string, lazily = false): Promise<void> {
   const points = await mountsBelow(path);
   // Make a local volume's bind mount private first. Otherwise, unmounting its children would also unmount them at the
   // bind mount's source.
-  for (const point of points)
-    if (point.includes("~local-volume/") && points.some((other) => other.startsWith(`${point}/`)))
-      await runCommand("mount", ["--make-rprivate", point]);
-  for (const point of points)
-    await runCommand("umount", [point]).catch(async (error: unknown) => {
+  for (const mountPoint of points)
+    if (mountPoint.includes("~local-volume/") && points.some((other) => other.startsWith(`${mountPoint}/`)))
+      await runCommand("mount", ["--make-rprivate", mountPoint]);
+  for (const mountPoint of points)
+    await runCommand("umount", [mountPoint]).catch(async (error: unknown) => {
       // The mount may already be gone, because unmounting another mount in its peer group propagates to it.
-      if (!(await isMountPoint(point))) return;
+      if (!(await isMountPoint(mountPoint))) return;
       if (!lazily) throw error;
-      await runCommand("umount", ["--lazy", point]);
+      await runCommand("umount", ["--lazy", mountPoint]);
     });
 }
 
@@ -107,11 +107,11 @@ async function hasPropagation(rawPath: string, pattern: RegExp): Promise<boolean
   let [longestMountPoint, hasTag] = ["", false];
   for (const line of (await readFile("/proc/self/mountinfo", "utf8")).split("\n")) {
     const fields = line.split(" ");
-    const point = unescapePath(fields[4] ?? "");
+    const mountPoint = unescapePath(fields[4] ?? "");
     // If there are several mounts at one path, the last one is visible.
-    const containsPath = path === point || point === "/" || path.startsWith(`${point}/`);
-    if (point === "" || !containsPath || point.length < longestMountPoint.length) continue;
-    longestMountPoint = point;
+    const containsPath = path === mountPoint || mountPoint === "/" || path.startsWith(`${mountPoint}/`);
+    if (mountPoint === "" || !containsPath || mountPoint.length < longestMountPoint.length) continue;
+    longestMountPoint = mountPoint;
     hasTag = fields.slice(6, fields.indexOf("-", 6)).some((field) => pattern.test(field));
   }
   return hasTag;

@@ -147,7 +147,7 @@ export const realPodFiles = {
     }
   },
 
-  async mountMemory(path: string, sizeBytes: number | undefined): Promise<void> {
+  async mountTmpfs(path: string, sizeBytes: number | undefined): Promise<void> {
     if (await isMountPoint(path)) return;
     const { mode, gid } = await stat(path);
     const options = [`mode=${(mode & 0o7777).toString(8)}`, `gid=${gid}`];
@@ -227,7 +227,7 @@ export const realPodFiles = {
 
   applyFsGroup,
 
-  canFollowMounts: isSharedOrSlaveMount,
+  receivesMountPropagation: isSharedOrSlaveMount,
 
   async shareMounts(path: string): Promise<void> {
     if (await isSharedMount(path)) return;

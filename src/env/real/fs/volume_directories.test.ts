@@ -43,5 +43,5 @@ test("remove deletes a tree without following links, and removeEmpty deletes onl
 
 test("setting a size limit returns false on a file system without project quotas", async () => {
   await directories.create(join(root, "pvc-1"));
-  expect(await directories.limit(join(root, "pvc-1"), 2 ** 30)).toBe(false);
+  expect(await directories.setQuota(join(root, "pvc-1"), 2 ** 30)).toBe(false);
 });

@@ -63,7 +63,7 @@ export const realVolumeDirectories = {
     }
   },
 
-  async limit(path: string, bytes: number): Promise<boolean> {
+  async setQuota(path: string, bytes: number): Promise<boolean> {
     const containsPath = ({ path: point }: { readonly path: string }) =>
       point === "/" || path === point || path.startsWith(`${point}/`);
     const containingMounts = (await mountPoints()).filter(containsPath).sort((a, b) => a.path.length - b.path.length);

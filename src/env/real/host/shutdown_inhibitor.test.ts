@@ -3,7 +3,7 @@ import { spawnSync } from "node:child_process";
 import { chmodSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { basename, join } from "node:path";
-import { logindSettings } from "./shutdown_inhibitor.ts";
+import { logindDropInPath } from "./shutdown_inhibitor.ts";
 
 const directory = mkdtempSync(join(tmpdir(), "wherry-power-"));
 afterAll(() => rmSync(directory, { recursive: true, force: true }));
@@ -27,14 +27,14 @@ esac`,
   // Like logind, the fake busctl above uses the value from the last file in sort order.
   mkdirSync(join(directory, "conf.d"));
   writeFileSync(join(directory, "conf.d", "unattended-upgrades-logind-maxdelay.conf"), "InhibitDelayMaxSec=20\n");
-  const settingsPath = join(directory, "conf.d", basename(logindSettings));
+  const settingsPath = join(directory, "conf.d", basename(logindDropInPath));
   const program = `
     import { createShutdownInhibitor } from ${JSON.stringify(join(import.meta.dir, "shutdown_inhibitor.ts"))};
     import { realClock } from ${JSON.stringify(join(import.meta.dir, "../clock.ts"))};
     const quiet = () => {};
     const log = { debug: quiet, info: quiet, warn: console.log, error: quiet, with: () => log };
     const paths = { bootedPath: ${JSON.stringify(directory)}, settingsPath: ${JSON.stringify(settingsPath)} };
-    const ending = await createShutdownInhibitor({ clock: realClock, log, ...paths }).shutdown(30, new AbortController().signal);
+    const ending = await createShutdownInhibitor({ clock: realClock, log, ...paths }).waitForShutdown(30, new AbortController().signal);
     console.log("heard " + ending.seconds);
     ending.release();
   `;
@@ -48,5 +48,5 @@ esac`,
   expect(readLockLog()).toBe("--what=shutdown --mode=delay\nreleased\n");
   expect(readFileSync(settingsPath, "utf8")).toContain("InhibitDelayMaxSec=30");
   expect(readFileSync(join(directory, "told"), "utf8")).toBe("kill --signal=HUP systemd-logind\n");
-  expect(existsSync(logindSettings)).toBe(false);
+  expect(existsSync(logindDropInPath)).toBe(false);
 });

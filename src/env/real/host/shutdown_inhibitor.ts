@@ -12,14 +12,14 @@ import { describeError, type Log } from "../../log.ts";
 
 const run = (program: string, args: readonly string[]) => promisify(execFile)(program, args, { timeout: 10_000 });
 const logindManager = ["org.freedesktop.login1", "/org/freedesktop/login1", "org.freedesktop.login1.Manager"] as const;
-const signalRule = `type='signal',interface='${logindManager[2]}',member='PrepareForShutdown'`;
+const dbusMatchRule = `type='signal',interface='${logindManager[2]}',member='PrepareForShutdown'`;
 /**
  * The logind drop-in file that sets the maximum shutdown delay. Its name starts with "zz" because the last file in sort
  * order wins, and unattended-upgrades installs "unattended-upgrades-logind-maxdelay.conf", which sets 30 seconds.
  */
-export const logindSettings = "/etc/systemd/logind.conf.d/zz-wherry.conf";
+export const logindDropInPath = "/etc/systemd/logind.conf.d/zz-wherry.conf";
 /** The path of the same drop-in file in older versions of Wherry. */
-export const oldLogindSettings = "/etc/systemd/logind.conf.d/99-wherry.conf";
+export const oldLogindDropInPath = "/etc/systemd/logind.conf.d/99-wherry.conf";
 const reloadChecks = 10;
 const reloadCheckMs = 200;
 const retryMs = 10_000;
@@ -36,7 +36,7 @@ export function createShutdownInhibitor({
   clock,
   log,
   bootedPath = "/run/systemd/system",
-  settingsPath = logindSettings,
+  settingsPath = logindDropInPath,
 }: ShutdownInhibitorOptions) {
   async function maxDelaySeconds(): Promise<number> {
     const { stdout } = await run("busctl", ["get-property", ...logindManager, "InhibitDelayMaxUSec"]);
@@ -51,7 +51,7 @@ export function createShutdownInhibitor({
     if (limitSeconds >= seconds) return limitSeconds;
     await mkdir(dirname(settingsPath), { recursive: true });
     await writeFile(settingsPath, `[Login]\nInhibitDelayMaxSec=${seconds}\n`);
-    await rm(join(dirname(settingsPath), basename(oldLogindSettings)), { force: true });
+    await rm(join(dirname(settingsPath), basename(oldLogindDropInPath)), { force: true });
     await run("systemctl", ["kill", "--signal=HUP", "systemd-logind"]);
     for (let check = 0; check < reloadChecks; check++) {
       limitSeconds = await maxDelaySeconds();
@@ -66,8 +66,8 @@ export function createShutdownInhibitor({
   }
 
   /** Resolves when the host begins to shut down. Throws if the D-Bus signal cannot be monitored. */
-  async function waitForShutdown(signal: AbortSignal): Promise<void> {
-    const monitor = spawn("busctl", ["monitor", "--match", signalRule], { stdio: ["ignore", "pipe", "ignore"] });
+  async function waitForPrepareForShutdown(signal: AbortSignal): Promise<void> {
+    const monitor = spawn("busctl", ["monitor", "--match", dbusMatchRule], { stdio: ["ignore", "pipe", "ignore"] });
     const stop = () => monitor.kill();
     signal.addEventListener("abort", stop, { once: true });
     try {
@@ -85,7 +85,7 @@ export function createShutdownInhibitor({
   }
 
   return {
-    async shutdown(
+    async waitForShutdown(
       seconds: number,
       signal: AbortSignal,
     ): Promise<{ readonly seconds: number; release(): void } | undefined> {
@@ -104,7 +104,7 @@ export function createShutdownInhibitor({
         lock.stdin.on("error", () => undefined);
         try {
           const initialLimitSeconds = await raiseDelayLimit(seconds);
-          await waitForShutdown(signal);
+          await waitForPrepareForShutdown(signal);
           // Read the limit again, because other software may have changed it in the meantime.
           const limitSeconds = await maxDelaySeconds().catch(() => initialLimitSeconds);
           return { seconds: Math.min(seconds, limitSeconds), release: () => lock.stdin.end() };

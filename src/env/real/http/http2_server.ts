@@ -32,7 +32,7 @@ export interface Http2ServerOptions {
   readonly log: Log;
   readonly maxHeaderBytes: number;
   /** Called with 1 when a request starts, and with -1 when its response is finished or aborted. */
-  readonly count: (change: 1 | -1) => void;
+  readonly onRequestCountChange: (change: 1 | -1) => void;
 }
 
 /** The limit on concurrent requests per connection, including watches, as in Kubernetes. */
@@ -73,7 +73,7 @@ export class Http2Session implements Http2ConnectionOwner {
   }
 
   /** Sends GOAWAY. The connection closes when the requests in flight have completed. */
-  leave(reason: string): void {
+  sendGoAway(reason: string): void {
     this.http2.leave(reason);
   }
 
@@ -122,8 +122,8 @@ class Exchange implements StreamOwner {
   }
 
   async run(isEnd: boolean): Promise<void> {
-    const { handler, peer, log, count } = this.#options;
-    count(1);
+    const { handler, peer, log, onRequestCountChange } = this.#options;
+    onRequestCountChange(1);
     try {
       // If the headers end the stream, no data callback follows, so end the body here.
       if (isEnd) this.data(noBytes, 0, 0, true);
@@ -140,7 +140,7 @@ class Exchange implements StreamOwner {
       this.#http2.reset(this.#stream, errorCode.internalError);
     } finally {
       this.#body.end("The response was sent before the request body was read");
-      count(-1);
+      onRequestCountChange(-1);
     }
   }
 

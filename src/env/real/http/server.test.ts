@@ -311,7 +311,7 @@ test("new connections get a renewed certificate, and existing connections stay o
     });
   const oldConnection = await connect();
   const renewed = await pki.issue(clusterCa, { ...serverRequest, commonName: "renewed" });
-  listening?.renew(renewed);
+  listening?.replaceCertificate(renewed);
   const newConnection = await connect();
   expect(oldConnection.getPeerCertificate().subject.CN).toBe("s");
   expect(newConnection.getPeerCertificate().subject.CN).toBe("renewed");

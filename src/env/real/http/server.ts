@@ -69,7 +69,7 @@ async function listen(
   const server = tlsServer ?? http1;
   const connections = new Map<Socket, ConnectionActivity>();
   const track = (socket: Socket) => {
-    connections.set(socket, { requests: 0, idleSince: performance.now(), wasUsed: false });
+    connections.set(socket, { activeRequests: 0, idleSince: performance.now(), wasUsed: false });
     socket.setKeepAlive(true, keepAliveMs);
     // Without a listener, a connection reset would crash the process.
     socket.on("error", () => socket.destroy());
@@ -80,10 +80,10 @@ async function listen(
   const sweepTimer = setInterval(() => {
     const now = performance.now();
     for (const [socket, activity] of connections) {
-      const { requests, idleSince, wasUsed, session } = activity;
-      if (requests > 0 || now - idleSince <= (wasUsed ? timeouts.idleMs : timeouts.firstRequestMs)) continue;
+      const { activeRequests, idleSince, wasUsed, session } = activity;
+      if (activeRequests > 0 || now - idleSince <= (wasUsed ? timeouts.idleMs : timeouts.firstRequestMs)) continue;
       // HTTP/2 sends GOAWAY, so that the client retries a request that is in transit.
-      if (session) session.leave("idle for too long");
+      if (session) session.sendGoAway("idle for too long");
       else socket.destroy();
     }
   }, timeouts.sweepMs);
@@ -95,7 +95,7 @@ async function listen(
   const countRequest = (socket: Socket, change: 1 | -1) => {
     const activity = connections.get(socket);
     if (activity) {
-      activity.requests += change;
+      activity.activeRequests += change;
       activity.wasUsed = true;
       activity.idleSince = performance.now();
     }
@@ -113,7 +113,7 @@ async function listen(
       peer: peerOf(socket),
       log,
       maxHeaderBytes,
-      count: countStream,
+      onRequestCountChange: countStream,
     });
     if (activity) activity.session = session;
   });
@@ -162,14 +162,14 @@ async function listen(
 
   return {
     port,
-    renew(tls) {
+    replaceCertificate(tls) {
       if (!tlsServer || !options.tls) throw new Error("Cannot renew the certificate: this listener does not use TLS");
       tlsServer.setSecureContext({ cert: tls.certificatePem, key: tls.privateKeyPem, ca: options.tls.clientCaPem });
     },
     async close(graceMs) {
       clearInterval(sweepTimer);
       const stopped = new Promise<void>((resolve) => server.close(() => resolve()));
-      for (const { session } of connections.values()) session?.leave("the server is shutting down");
+      for (const { session } of connections.values()) session?.sendGoAway("the server is shutting down");
       if (requestsInFlight > 0) {
         await new Promise<void>((resolve) => {
           onIdle = resolve;
@@ -184,7 +184,7 @@ async function listen(
 
 /** The activity on one connection. */
 interface ConnectionActivity {
-  requests: number;
+  activeRequests: number;
   /** When the last request ended, or the connection was opened. */
   idleSince: number;
   wasUsed: boolean;
@@ -290,7 +290,7 @@ class RequestBody {
           incoming.once("error", (error: Error) => controller.error(error));
         },
         pull: () => this.#resume(),
-        cancel: () => this.#drop(),
+        cancel: () => this.#discardRest(),
       },
       { highWaterMark: 1 },
     );
@@ -302,12 +302,12 @@ class RequestBody {
    */
   responseSent(): void {
     if (this.#controller === undefined || this.#incoming.readableEnded) return;
-    this.#drop();
+    this.#discardRest();
     this.#controller.error(new Error("the response was sent before the request body had arrived"));
   }
 
   /** Discards the rest of the body, so that the connection can be used for the response and the next request. */
-  #drop(): void {
+  #discardRest(): void {
     this.#incoming.removeAllListeners("data");
     this.#incoming.removeAllListeners("end");
     this.#resume();

@@ -10,7 +10,7 @@ const arpBytes = 28;
 const [requestOperation, replyOperation] = [1, 2];
 const broadcast = [255, 255, 255, 255, 255, 255];
 
-export interface Interface {
+export interface NetworkInterface {
   readonly name: string;
   /** The MAC address, such as "02:fc:00:00:00:01". */
   readonly mac: string;
@@ -53,7 +53,7 @@ export class ArpSocket {
   readonly #libc: Libc;
   readonly #fd: number;
   readonly #frame = new Uint8Array(64);
-  readonly #from = new Uint8Array(sockaddrBytes);
+  readonly #senderSockaddr = new Uint8Array(sockaddrBytes);
 
   private constructor(libc: Libc, fd: number) {
     this.#libc = libc;
@@ -70,7 +70,7 @@ export class ArpSocket {
   }
 
   /** Sends a gratuitous ARP as both a request and a reply, because some hosts accept only one form. */
-  announce(networkInterface: Interface, address: string): void {
+  announce(networkInterface: NetworkInterface, address: string): void {
     for (const operation of [requestOperation, replyOperation])
       this.#send(networkInterface, encodeArp(operation, networkInterface.mac, address, address));
   }
@@ -79,11 +79,11 @@ export class ArpSocket {
    * Sends an ARP probe (sender IP 0.0.0.0), which does not change any neighbour's ARP cache. Returns false if the
    * interface is missing or down.
    */
-  probe(networkInterface: Interface, address: string): boolean {
+  probe(networkInterface: NetworkInterface, address: string): boolean {
     return this.#send(networkInterface, encodeArp(requestOperation, networkInterface.mac, "0.0.0.0", address));
   }
 
-  #send({ name }: Interface, message: Uint8Array): boolean {
+  #send({ name }: NetworkInterface, message: Uint8Array): boolean {
     const index = this.#libc.if_nametoindex(Buffer.from(`${name}\0`));
     if (index === 0) return false;
     const to = Buffer.alloc(sockaddrBytes);
@@ -98,14 +98,14 @@ export class ArpSocket {
   /** Returns the messages received since the last call. */
   read(): ArpMessage[] {
     const messages: ArpMessage[] = [];
-    const fromLength = Uint8Array.from([this.#from.length, 0, 0, 0]);
+    const fromLength = Uint8Array.from([this.#senderSockaddr.length, 0, 0, 0]);
     for (let count = 0; count < 1000; count++) {
       const length = this.#libc.recvfrom(
         this.#fd,
         this.#frame,
         this.#frame.length,
         abi.MSG_DONTWAIT,
-        this.#from,
+        this.#senderSockaddr,
         fromLength,
       );
       if (length < 0) break;

@@ -7,10 +7,10 @@ import { ipv4ToNumber } from "../../../lib/ipv4.ts";
 import type { Clock } from "../../clock.ts";
 import { describeError, type Log } from "../../log.ts";
 import { runOrThrow } from "../host/run_tool.ts";
-import { ArpSocket, type Interface } from "./arp_socket.ts";
-import { deviceFor, hostNetworks, interfaceFor, routers } from "./load_balancer_addresses.ts";
+import { ArpSocket, type NetworkInterface } from "./arp_socket.ts";
+import { defaultGateways, deviceFor, hostNetworks, interfaceFor } from "./load_balancer_addresses.ts";
 
-const label = "api";
+const addressLabel = "api";
 const lifetimeSeconds = "10";
 const renewEveryMs = 3000;
 const readInterfacesEveryMs = 2000;
@@ -86,7 +86,16 @@ export class FloatingAddress {
     const lifetime = ["valid_lft", lifetimeSeconds, "preferred_lft", lifetimeSeconds];
     this.#renewedMs = nowMs;
     try {
-      await runOrThrow("ip", ["address", "replace", cidr, "dev", device, "label", `${device}:${label}`, ...lifetime]);
+      await runOrThrow("ip", [
+        "address",
+        "replace",
+        cidr,
+        "dev",
+        device,
+        "label",
+        `${device}:${addressLabel}`,
+        ...lifetime,
+      ]);
     } catch (error) {
       this.#renewedMs = Number.NEGATIVE_INFINITY;
       throw error;
@@ -117,8 +126,14 @@ export class FloatingAddress {
   async release(): Promise<void> {
     this.#renewedMs = Number.NEGATIVE_INFINITY;
     for (const [name, entries = []] of Object.entries(networkInterfaces()))
-      if (name.endsWith(`:${label}`) && entries.some(({ address }) => address === this.#address))
-        await runOrThrow("ip", ["address", "del", `${this.#address}/32`, "dev", name.slice(0, -label.length - 1)]);
+      if (name.endsWith(`:${addressLabel}`) && entries.some(({ address }) => address === this.#address))
+        await runOrThrow("ip", [
+          "address",
+          "del",
+          `${this.#address}/32`,
+          "dev",
+          name.slice(0, -addressLabel.length - 1),
+        ]);
     this.#guard?.stdin?.end("stay\n");
     this.#guard = undefined;
   }
@@ -135,7 +150,7 @@ export class FloatingAddress {
   poll(neighbours: readonly string[]): { readonly holder: string | undefined; readonly anyHost: boolean } {
     const localMacs = new Set(Object.values(this.#interfaces).flatMap((entries = []) => entries.map(({ mac }) => mac)));
     const received = (this.#socket?.read() ?? []).filter(({ mac }) => !localMacs.has(mac));
-    for (const address of [this.#address, ...(neighbours.length === 0 ? [] : [...neighbours, ...routers()])]) {
+    for (const address of [this.#address, ...(neighbours.length === 0 ? [] : [...neighbours, ...defaultGateways()])]) {
       const networkInterface = this.#interfaceFor(address);
       if (networkInterface !== undefined) this.#socket?.probe(networkInterface, address);
     }
@@ -146,7 +161,7 @@ export class FloatingAddress {
    * Finds the interface whose subnet contains the address. The interface list is cached, because listing is slow on a
    * node with many pods.
    */
-  #interfaceFor(address: string): Interface | undefined {
+  #interfaceFor(address: string): NetworkInterface | undefined {
     const nowMs = this.#clock.monotonicMs();
     if (nowMs - this.#interfacesReadMs >= readInterfacesEveryMs) {
       this.#interfaces = networkInterfaces();

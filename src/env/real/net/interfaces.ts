@@ -9,7 +9,7 @@ type Interfaces = ReturnType<typeof networkInterfaces>;
  */
 const maxAgeMs = 60_000;
 
-let cache: { readonly addresses: string; readonly atMs: number; readonly interfaces: Interfaces } | undefined;
+let cache: { readonly fibTrie: string; readonly atMs: number; readonly interfaces: Interfaces } | undefined;
 
 /**
  * Returns a cached list of network interfaces, for callers that poll every few seconds. Listing takes milliseconds on a
@@ -17,9 +17,9 @@ let cache: { readonly addresses: string; readonly atMs: number; readonly interfa
  * minute.
  */
 export function cachedInterfaces(): Interfaces {
-  const [addresses, atMs] = [realKernelFiles.read("/proc/net/fib_trie"), performance.now()];
-  if (addresses === undefined) return networkInterfaces();
-  if (cache?.addresses !== addresses || atMs - cache.atMs > maxAgeMs)
-    cache = { addresses, atMs, interfaces: networkInterfaces() };
+  const [fibTrie, atMs] = [realKernelFiles.read("/proc/net/fib_trie"), performance.now()];
+  if (fibTrie === undefined) return networkInterfaces();
+  if (cache?.fibTrie !== fibTrie || atMs - cache.atMs > maxAgeMs)
+    cache = { fibTrie, atMs, interfaces: networkInterfaces() };
   return cache.interfaces;
 }

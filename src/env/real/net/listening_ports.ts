@@ -11,7 +11,7 @@ interface ListeningPort {
 }
 
 /** The start of Linux's ephemeral port range. A UDP socket in that range is a client, not a server. */
-const firstClientPort = 32_768;
+const firstEphemeralPort = 32_768;
 const [tcpListenState, udpUnconnectedState] = ["0A", "07"];
 
 export async function readListeningPorts(): Promise<readonly ListeningPort[]> {
@@ -29,7 +29,8 @@ export function parseSockets(table: string, protocol: ListeningPort["protocol"])
     ([, hex = "", portHex = "", socketState]) => {
       const port = Number.parseInt(portHex, 16);
       const address = addressOf(hex);
-      if (socketState !== state || address === undefined || (protocol === "UDP" && port >= firstClientPort)) return [];
+      if (socketState !== state || address === undefined || (protocol === "UDP" && port >= firstEphemeralPort))
+        return [];
       return [{ protocol, address, port }];
     },
   );
@@ -41,6 +42,6 @@ export function parseSockets(table: string, protocol: ListeningPort["protocol"])
  */
 function addressOf(hex: string): string | undefined {
   if (/^0+$/.test(hex)) return "0.0.0.0";
-  const [, last] = /^(?:0{16}FFFF0000)?([0-9A-F]{8})$/.exec(hex) ?? [];
-  return last === undefined ? undefined : [...Buffer.from(last, "hex").reverse()].join(".");
+  const [, ipv4Hex] = /^(?:0{16}FFFF0000)?([0-9A-F]{8})$/.exec(hex) ?? [];
+  return ipv4Hex === undefined ? undefined : [...Buffer.from(ipv4Hex, "hex").reverse()].join(".");
 }

@@ -5,27 +5,28 @@ import { networkInterfaces } from "node:os";
 import { formatIpv4, ipv4ToNumber } from "../../../lib/ipv4.ts";
 import { describeError, type Log } from "../../log.ts";
 import { batch, runOrThrow } from "../host/run_tool.ts";
-import { ArpSocket, type Interface } from "./arp_socket.ts";
+import { ArpSocket, type NetworkInterface } from "./arp_socket.ts";
 import { cachedInterfaces } from "./interfaces.ts";
 import { readKernelRoutes } from "./kernel_routes.ts";
 
 interface AssignedAddress {
   readonly address: string;
   /** Whether another host may take over the address. If so, it is removed when this process exits. */
-  readonly isShared: boolean;
+  readonly hasStandby: boolean;
 }
 
 /** Wherry recognises its addresses by their label, "INTERFACE:lb". */
-const label = "lb";
-const none: ReadonlySet<string> = new Set();
+const addressLabel = "lb";
+const noAddresses: ReadonlySet<string> = new Set();
 
 /** The interface whose subnet contains the address. Undefined for a routed address, which needs no ARP. */
-export function interfaceFor(address: string, interfaces = networkInterfaces()): Interface | undefined {
+export function interfaceFor(address: string, interfaces = networkInterfaces()): NetworkInterface | undefined {
   for (const [name, entries = []] of Object.entries(interfaces))
-    for (const { family, address: own, netmask, mac, internal } of entries) {
-      const size = 2 ** 32 - ipv4ToNumber(netmask);
-      if (family !== "IPv4" || internal || size < 2) continue;
-      if (Math.floor(ipv4ToNumber(own) / size) === Math.floor(ipv4ToNumber(address) / size)) return { name, mac };
+    for (const { family, address: interfaceAddress, netmask, mac, internal } of entries) {
+      const subnetSize = 2 ** 32 - ipv4ToNumber(netmask);
+      if (family !== "IPv4" || internal || subnetSize < 2) continue;
+      if (Math.floor(ipv4ToNumber(interfaceAddress) / subnetSize) === Math.floor(ipv4ToNumber(address) / subnetSize))
+        return { name, mac };
     }
   return undefined;
 }
@@ -35,11 +36,11 @@ export function hostNetworks(interfaces = cachedInterfaces()): string[] {
   const networks = new Set<string>();
   for (const [name, entries = []] of Object.entries(interfaces))
     for (const { family, address, netmask, internal } of entries) {
-      const size = 2 ** 32 - ipv4ToNumber(netmask);
-      if (family !== "IPv4" || internal || size < 2 || isContainerDevice(name)) continue;
-      const first = Math.floor(ipv4ToNumber(address) / size) * size;
+      const subnetSize = 2 ** 32 - ipv4ToNumber(netmask);
+      if (family !== "IPv4" || internal || subnetSize < 2 || isContainerDevice(name)) continue;
+      const first = Math.floor(ipv4ToNumber(address) / subnetSize) * subnetSize;
       const text = formatIpv4(first);
-      networks.add(`${text}/${32 - Math.log2(size)}`);
+      networks.add(`${text}/${32 - Math.log2(subnetSize)}`);
     }
   return [...networks].sort();
 }
@@ -58,7 +59,7 @@ export function hostAddresses(interfaces = cachedInterfaces()): string[] {
  * every interface, and network managers do not remove it. If arp_ignore is set, the address must be on the interface
  * itself.
  */
-export function deviceFor(networkInterface: Interface | undefined): string {
+export function deviceFor(networkInterface: NetworkInterface | undefined): string {
   if (networkInterface === undefined) return "lo";
   const hasArpIgnore = ["all", networkInterface.name].some((name) => {
     try {
@@ -71,7 +72,7 @@ export function deviceFor(networkInterface: Interface | undefined): string {
 }
 
 /** The gateways of the default routes. */
-export function routers(): string[] {
+export function defaultGateways(): string[] {
   return [...readKernelRoutes()].flatMap((route) => /^0\.0\.0\.0\/0 via (\S+)/.exec(route)?.[1] ?? []);
 }
 
@@ -88,7 +89,7 @@ export class LoadBalancerAddresses {
   /**
    * Makes `addresses` the only load balancer addresses on this host, and announces the newly added addresses with ARP.
    */
-  async hold(addresses: readonly AssignedAddress[]): Promise<void> {
+  async setAddresses(addresses: readonly AssignedAddress[]): Promise<void> {
     const present = this.#currentAssignments();
     if (addresses.length === 0 && present.length === 0) return;
     /** The arguments for `ip address`. */
@@ -97,11 +98,11 @@ export class LoadBalancerAddresses {
     const stale = present.filter((assignment) => !assignments.includes(assignment));
     const missing = assignments.filter((assignment) => !present.includes(assignment));
     const addCommand = (assignment: string) =>
-      `address add ${assignment} label ${assignment.replace(/.* dev /, "")}:${label}`;
+      `address add ${assignment} label ${assignment.replace(/.* dev /, "")}:${addressLabel}`;
     const lines = [...stale.map((assignment) => `address del ${assignment}`), ...missing.map(addCommand)];
     // Start the guard (the cleanup process) before adding the addresses, so that a crash in between cannot leave them
     // behind.
-    this.#replaceGuard(addresses.filter(({ isShared }) => isShared).map(addressArguments));
+    this.#replaceGuard(addresses.filter(({ hasStandby }) => hasStandby).map(addressArguments));
     if (lines.length > 0) await runOrThrow("ip", ["-batch", "-"], batch(lines));
     await this.#openArpSocket();
     for (const assignment of missing) this.announce(assignment.replace(/\/.*/, ""));
@@ -126,8 +127,8 @@ export class LoadBalancerAddresses {
   #currentAssignments(): string[] {
     // A labelled address is listed under its label, not under its interface.
     return Object.entries(networkInterfaces()).flatMap(([name, entries = []]) =>
-      name.endsWith(`:${label}`)
-        ? entries.map(({ address }) => `${address}/32 dev ${name.slice(0, -label.length - 1)}`)
+      name.endsWith(`:${addressLabel}`)
+        ? entries.map(({ address }) => `${address}/32 dev ${name.slice(0, -addressLabel.length - 1)}`)
         : [],
     );
   }
@@ -172,12 +173,12 @@ export class LoadBalancerAddresses {
     neighbours?: readonly string[],
   ): Promise<{ readonly addresses: ReadonlySet<string>; readonly probed: ReadonlySet<string> }> {
     await this.#openArpSocket();
-    if (this.#socket === undefined) return { addresses: none, probed: none };
+    if (this.#socket === undefined) return { addresses: noAddresses, probed: noAddresses };
     const interfaces = networkInterfaces();
     const ownMacs = new Set(Object.values(interfaces).flatMap((entries) => (entries ?? []).map(({ mac }) => mac)));
     const received = this.#socket.read().filter(({ mac }) => !ownMacs.has(mac));
     const probed = new Set<string>();
-    for (const address of [...targets, ...(neighbours === undefined ? [] : [...neighbours, ...routers()])]) {
+    for (const address of [...targets, ...(neighbours === undefined ? [] : [...neighbours, ...defaultGateways()])]) {
       const networkInterface = interfaceFor(address, interfaces);
       if (networkInterface !== undefined && this.#socket.probe(networkInterface, address)) probed.add(address);
     }

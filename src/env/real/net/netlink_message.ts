@@ -31,7 +31,7 @@ function writeAttribute(view: DataView, bytes: Uint8Array, at: number, attribute
   return at + alignTo4(length);
 }
 
-export interface MessageHead {
+export interface MessageHeader {
   /** The message type: subsystem ID * 256 + the type within the subsystem. */
   readonly type: number;
   readonly flags: number;
@@ -42,7 +42,7 @@ export interface MessageHead {
 }
 
 export function netlinkMessage(
-  { type, flags, family, resource = 0 }: MessageHead,
+  { type, flags, family, resource = 0 }: MessageHeader,
   attributes: readonly Attribute[] = [],
 ): Uint8Array {
   const length = attributes.reduce((sum, child) => sum + alignTo4(sizeOf(child)), 20);

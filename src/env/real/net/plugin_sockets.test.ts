@@ -24,18 +24,18 @@ test("sockets are listed and watched, and a re-created socket gets a new ID", as
     writeFileSync(join(directory, "file"), "");
     mkdirSync(join(directory, "inner"));
     await until(() => changes > 0, "news of the directory");
-    const first = await plugins.sockets(directory);
+    const first = await plugins.listSockets(directory);
     expect(first.map((socket) => socket.path)).toEqual([path]);
     const channel = plugins.connect(path);
     expect(await channel.unary("/t.T/Echo", new Uint8Array([7]))).toEqual(new Uint8Array([7]));
     channel.close();
     await server.close(0);
     rmSync(path, { force: true });
-    expect(await plugins.sockets(directory)).toEqual([]);
+    expect(await plugins.listSockets(directory)).toEqual([]);
     server = await serve();
-    const [second] = await plugins.sockets(directory);
+    const [second] = await plugins.listSockets(directory);
     expect(second?.id).not.toBe(first[0]?.id);
-    expect(await plugins.sockets(join(directory, "none"))).toEqual([]);
+    expect(await plugins.listSockets(join(directory, "none"))).toEqual([]);
   } finally {
     stopWatching();
     await server.close(0);

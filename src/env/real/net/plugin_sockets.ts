@@ -34,7 +34,7 @@ async function socketsBelow(directory: string): Promise<{ path: string; id: stri
 
 export function createPluginSockets({ clock, log }: { readonly clock: Clock; readonly log: Log }) {
   return {
-    sockets: socketsBelow,
+    listSockets: socketsBelow,
     watch(directory: string, onChange: () => void): () => void {
       try {
         const watcher = watch(directory, onChange);

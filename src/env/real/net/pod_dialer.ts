@@ -4,7 +4,7 @@ import type { RawConnection } from "../../http.ts";
 import { rawConnection } from "../http/raw_connection.ts";
 
 /** Go's message for each error code. */
-const causes: Readonly<Record<string, string>> = {
+const goMessagesByCode: Readonly<Record<string, string>> = {
   ECONNREFUSED: "connect: connection refused",
   EHOSTUNREACH: "connect: no route to host",
   ENETUNREACH: "connect: network is unreachable",
@@ -15,7 +15,7 @@ const causes: Readonly<Record<string, string>> = {
 /** Describes a connection error as Go does, such as "connect: connection refused". */
 export function dialFailure(error: Error): string {
   const code = "code" in error ? String(error.code) : "";
-  return causes[code] ?? error.message;
+  return goMessagesByCode[code] ?? error.message;
 }
 
 /**
@@ -24,11 +24,11 @@ export function dialFailure(error: Error): string {
  */
 export function withDialFailure(error: unknown, url: string): unknown {
   const code = error instanceof Error && "code" in error ? String(error.code) : "";
-  const cause = causes[code];
+  const cause = goMessagesByCode[code];
   if (cause === undefined) return error;
   const { hostname, port, protocol } = new URL(url);
-  const where = `${hostname}:${port || (protocol === "https:" ? 443 : 80)}`;
-  return Object.assign(new Error(`dial tcp ${where}: ${cause}`), { code });
+  const dialTarget = `${hostname}:${port || (protocol === "https:" ? 443 : 80)}`;
+  return Object.assign(new Error(`dial tcp ${dialTarget}: ${cause}`), { code });
 }
 
 export const realDialer = {
@@ -38,20 +38,20 @@ export const realDialer = {
    */
   connect(address: string, port: number, signal: AbortSignal): Promise<RawConnection> {
     return new Promise((resolve, reject) => {
-      const where = `dial tcp ${address}:${port}`;
+      const dialTarget = `dial tcp ${address}:${port}`;
       if (signal.aborted) {
-        reject(new Error(`${where}: operation was canceled`));
+        reject(new Error(`${dialTarget}: operation was canceled`));
         return;
       }
       const socket = connect({ host: address, port, allowHalfOpen: true });
       const stop = () => {
         socket.destroy();
-        reject(new Error(`${where}: i/o timeout`));
+        reject(new Error(`${dialTarget}: i/o timeout`));
       };
       signal.addEventListener("abort", stop, { once: true });
       socket.once("error", (cause) => {
         signal.removeEventListener("abort", stop);
-        reject(new Error(`${where}: ${dialFailure(cause)}`, { cause }));
+        reject(new Error(`${dialTarget}: ${dialFailure(cause)}`, { cause }));
       });
       socket.once("connect", () => {
         signal.removeEventListener("abort", stop);

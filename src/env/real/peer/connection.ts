@@ -27,7 +27,7 @@ const unusedLimitTicks = 10;
 /** The time allowed for flushing after the connection ends: 1 s. */
 const lingerTicks = 2;
 /** The round trip is measured this often: 10 s. */
-const measureEveryTicks = 20;
+const roundTripIntervalTicks = 20;
 /** The maximum number of bytes passed to the socket at a time. Further data is queued here, where it can be counted. */
 const windowBytes = 256 << 10;
 
@@ -42,14 +42,14 @@ export interface ConnectionOwner {
    * The peer has chosen this connection to carry data. In each pair of peers, only one side makes this choice (see
    * pair.ts).
    */
-  chosen(connection: PeerConnection): void;
-  received(connection: PeerConnection, frame: Uint8Array): void;
+  onChosenByPeer(connection: PeerConnection): void;
+  onFrame(connection: PeerConnection, frame: Uint8Array): void;
   /** The pong for a ping sent by `PeerConnection.probe` has arrived. */
   probeSucceeded(connection: PeerConnection): void;
   /** The connection was lost. Not called if the owner called `end`. */
-  lost(connection: PeerConnection, reason: string): void;
+  onConnectionLost(connection: PeerConnection, reason: string): void;
   /** The socket has closed. */
-  closed(connection: PeerConnection): void;
+  onSocketClosed(connection: PeerConnection): void;
 }
 
 /**
@@ -62,7 +62,7 @@ type State = "greeting" | "waiting" | "up" | "over";
 export class PeerConnection {
   readonly publicKey: string;
   readonly address: string;
-  readonly isDialled: boolean;
+  readonly isOutgoing: boolean;
   readonly #socket: TLSSocket;
   readonly #owner: ConnectionOwner;
   readonly #reader = new MessageReader();
@@ -84,19 +84,19 @@ export class PeerConnection {
   #probeToken: number | undefined;
   #roundTripMs: number | undefined;
 
-  constructor(socket: TLSSocket, publicKey: string, address: string, isDialled: boolean, owner: ConnectionOwner) {
+  constructor(socket: TLSSocket, publicKey: string, address: string, isOutgoing: boolean, owner: ConnectionOwner) {
     this.#socket = socket;
     this.#owner = owner;
     this.publicKey = publicKey;
     this.address = address;
-    this.isDialled = isDialled;
+    this.isOutgoing = isOutgoing;
     socket.setNoDelay(true);
     socket.on("data", (chunk) => this.#read(chunk));
     socket.on("error", (error) => this.#handleLoss(error.message));
     socket.on("end", () => this.#handleLoss("closed by the peer"));
     socket.on("close", () => {
       this.#handleLoss("closed");
-      owner.closed(this);
+      owner.onSocketClosed(this);
     });
     this.#enqueue(messageTypes.hello, encodeHello(owner.hello));
   }
@@ -105,7 +105,7 @@ export class PeerConnection {
     return this.#state === "up";
   }
 
-  get isOver(): boolean {
+  get isClosed(): boolean {
     return this.#state === "over";
   }
 
@@ -172,11 +172,11 @@ export class PeerConnection {
     // Count quiet ticks even before the connection is in use, so that choosing it does not restart its timeout.
     this.#quietTicks++;
     if (this.#state !== "up") {
-      if (this.#ticks >= unusedLimitTicks) this.#abandon(this.#hello === undefined ? "no hello" : "no decision");
+      if (this.#ticks >= unusedLimitTicks) this.#closeAndNotify(this.#hello === undefined ? "no hello" : "no decision");
       return;
     }
-    if (this.#quietTicks >= deadAfterTicks) this.#abandon("silent");
-    else if (this.#quietTicks === pingAfterTicks || this.#ticks % measureEveryTicks === 0) this.#ping();
+    if (this.#quietTicks >= deadAfterTicks) this.#closeAndNotify("silent");
+    else if (this.#quietTicks === pingAfterTicks || this.#ticks % roundTripIntervalTicks === 0) this.#ping();
   }
 
   #ping(): number {
@@ -232,14 +232,14 @@ export class PeerConnection {
       });
     } catch (error) {
       if (!(error instanceof ProtocolError)) throw error;
-      this.#abandon(error.message);
+      this.#closeAndNotify(error.message);
     }
   }
 
   #handleMessage(type: number, payload: Uint8Array): void {
     if (type === messageTypes.data) {
       if (this.#state !== "up") throw new ProtocolError("a frame over a connection that is not in use");
-      this.#owner.received(this, payload);
+      this.#owner.onFrame(this, payload);
     } else if (type === messageTypes.ping) {
       if (payload.length !== 8) throw new ProtocolError("a malformed ping");
       this.#enqueue(messageTypes.pong, payload);
@@ -247,7 +247,7 @@ export class PeerConnection {
     else if (type === messageTypes.hello) this.#handleHello(payload);
     else if (type === messageTypes.use) {
       if (this.#state !== "waiting") throw new ProtocolError("an unexpected message to use this connection");
-      this.#owner.chosen(this);
+      this.#owner.onChosenByPeer(this);
     } else if (type === messageTypes.bye) this.#handleLoss(Buffer.from(payload).toString("utf8", 0, 200));
     else throw new ProtocolError(`a message of the unknown type ${type}`);
   }
@@ -256,7 +256,7 @@ export class PeerConnection {
     const hello = decodeHello(payload);
     if (this.#state !== "greeting" || hello === undefined) throw new ProtocolError("a malformed or unexpected hello");
     if (hello.version !== protocolVersion) {
-      this.#abandon(`it uses version ${hello.version} of the peer protocol, not ${protocolVersion}`);
+      this.#closeAndNotify(`it uses version ${hello.version} of the peer protocol, not ${protocolVersion}`);
       return;
     }
     this.#hello = hello;
@@ -275,14 +275,14 @@ export class PeerConnection {
   }
 
   /** Closes the connection from this side, and notifies the owner. */
-  #abandon(reason: string): void {
+  #closeAndNotify(reason: string): void {
     this.end(reason);
-    this.#owner.lost(this, reason);
+    this.#owner.onConnectionLost(this, reason);
   }
 
   #handleLoss(reason: string): void {
     if (this.#state === "over") return;
     this.destroy();
-    this.#owner.lost(this, reason);
+    this.#owner.onConnectionLost(this, reason);
   }
 }

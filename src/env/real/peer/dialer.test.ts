@@ -8,29 +8,29 @@ test("each dial failure reason is logged only once until the peer reconnects", (
   const clock = new VirtualClock();
   const lines: string[] = [];
   const dialer = new Dialer(["192.0.2.1:2380"], {
-    peer: () => "other",
+    peerName: () => "other",
     identity: { certificatePem: "", privateKeyPem: "" },
     clock,
     random: realRandom,
     log: createLog({ level: "info", format: "text", clock, write: (line) => lines.push(line) }),
     // Nothing is dialled.
-    isWanted: () => false,
-    connected: () => undefined,
+    needsConnection: () => false,
+    onConnected: () => undefined,
   });
   const failRepeatedly = () => {
     for (let at = 0; at < 40; at++)
-      for (const reason of ["no answer", "EHOSTUNREACH"]) dialer.failed("192.0.2.1:2380", reason, false);
+      for (const reason of ["no answer", "EHOSTUNREACH"]) dialer.recordFailure("192.0.2.1:2380", reason, false);
   };
   failRepeatedly();
   expect(lines.length).toBe(2);
-  dialer.succeeded();
+  dialer.recordSuccess();
   failRepeatedly();
   expect(lines.length).toBe(4);
   // A failure at another address does not clear the rejection at the first.
-  dialer.failed("192.0.2.1:2380", "not admitted", true);
-  dialer.failed("other:2380", "getaddrinfo ENOTFOUND other", false);
+  dialer.recordFailure("192.0.2.1:2380", "not admitted", true);
+  dialer.recordFailure("other:2380", "getaddrinfo ENOTFOUND other", false);
   expect(dialer.hasFailedFor("not admitted")).toBe(true);
-  dialer.failed("192.0.2.1:2380", "no answer", false);
+  dialer.recordFailure("192.0.2.1:2380", "no answer", false);
   expect(dialer.hasFailedFor("not admitted")).toBe(false);
   dialer.stop();
 });

@@ -19,18 +19,18 @@ const maxWaitMs = 1000;
 
 export interface DialerOptions {
   /** The peer's name in logs. */
-  readonly peer: () => string;
+  readonly peerName: () => string;
   readonly identity: KeyPair;
   readonly clock: Clock;
   readonly random: Random;
   readonly log: Log;
   /** Whether a connection is still needed. */
-  isWanted(): boolean;
+  needsConnection(): boolean;
   /**
    * Called when the TLS handshake is complete. The callback takes ownership of the socket and must verify the peer's
    * key.
    */
-  connected(socket: TLSSocket, address: string): void;
+  onConnected(socket: TLSSocket, address: string): void;
 }
 
 /** Dials one peer's addresses in rotation while a connection is needed, with up to a second between attempts. */
@@ -47,7 +47,7 @@ export class Dialer {
    * The address and reason pairs already logged. Each is logged once until the peer reconnects, even if reasons
    * alternate, as they do when a cable is unplugged.
    */
-  readonly #reported = new Set<string>();
+  readonly #loggedFailures = new Set<string>();
 
   constructor(addresses: readonly string[], options: DialerOptions) {
     this.#addresses = addresses;
@@ -82,24 +82,24 @@ export class Dialer {
   /**
    * Records a failed attempt and schedules the next. A rejection is logged as a warning, because it needs attention.
    */
-  failed(address: string, reason: string, isRejection: boolean): void {
+  recordFailure(address: string, reason: string, isRejection: boolean): void {
     this.#failures++;
     this.#lastFailures.set(address, reason);
-    const { log, peer } = this.#options;
+    const { log, peerName } = this.#options;
     const failureKey = `${address} ${reason}`;
-    if (!this.#reported.has(failureKey)) {
-      const fields = { peer: peer(), address, reason };
+    if (!this.#loggedFailures.has(failureKey)) {
+      const fields = { peer: peerName(), address, reason };
       if (isRejection) log.warn("the handshake with a peer was rejected", fields);
       else log.info("cannot reach a peer", fields);
     }
-    this.#reported.add(failureKey);
+    this.#loggedFailures.add(failureKey);
     this.scheduleAttempt();
   }
 
-  succeeded(): void {
+  recordSuccess(): void {
     this.#failures = 0;
     this.#lastFailures.clear();
-    this.#reported.clear();
+    this.#loggedFailures.clear();
   }
 
   stop(): void {
@@ -114,7 +114,7 @@ export class Dialer {
   #attempt(): void {
     const { clock, identity } = this.#options;
     const address = this.#addresses[this.#attempts++ % this.#addresses.length];
-    if (address === undefined || !this.#options.isWanted()) return;
+    if (address === undefined || !this.#options.needsConnection()) return;
     const colon = address.lastIndexOf(":");
     const socket = connect({
       host: address.slice(0, colon).replace(/^\[(.*)\]$/, "$1"),
@@ -132,7 +132,7 @@ export class Dialer {
     };
     const onHandshakeComplete = () => {
       cleanUp();
-      this.#options.connected(socket, address);
+      this.#options.onConnected(socket, address);
     };
     const cleanUp = () => {
       timeout.cancel();
@@ -152,7 +152,7 @@ export class Dialer {
     };
     const fail = (reason: string) => {
       drop();
-      this.failed(address, reason, false);
+      this.recordFailure(address, reason, false);
     };
     let timeout = clock.schedule(connectTimeoutMs, () => fail("connection timed out"));
     this.#stopAttempt = drop;

@@ -13,13 +13,13 @@ import { tickMs } from "./connection.ts";
 import { encodeHello, encodeMessage, messageTypes, protocolVersion } from "./frames.ts";
 import {
   canForge,
+  InterruptibleProxy,
   manualHeartbeatClock,
   type Node,
   openNode,
   rawPeer,
   startForger,
   twoIdentities,
-  Wire,
   wasForgerRejected,
 } from "./link.test_support.ts";
 import { realPeerLink } from "./link.ts";
@@ -55,7 +55,7 @@ describe("the real link", () => {
     return node;
   };
   const wireTo = async (node: Node) => {
-    const wire = await Wire.to(node.network.port);
+    const wire = await InterruptibleProxy.to(node.network.port);
     closers.push(() => wire.close());
     return wire;
   };
@@ -360,7 +360,7 @@ describe("the real link", () => {
       const wire = await wireTo(a);
       dial(b, a, wire.address);
       await waitUntilConnected(a, b);
-      wire.resetNear();
+      wire.resetClientSide();
       await until(() => b.events.length === 3, "the new connection");
       await until(() => a.events.length === 3, "the new connection");
       expect([a.events, b.events]).toEqual([

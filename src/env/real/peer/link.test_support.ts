@@ -112,35 +112,35 @@ export function rawPeer(port: number, identity: KeyPair | undefined): Promise<Ra
 }
 
 /** A TCP proxy to a port. When it is cut, it drops all data without notifying either side. */
-export class Wire {
+export class InterruptibleProxy {
   readonly #server: Server;
-  readonly #pairs = new Set<{ readonly near: Socket; readonly far: Socket }>();
+  readonly #pairs = new Set<{ readonly clientSide: Socket; readonly serverSide: Socket }>();
   #port = 0;
 
   private constructor(server: Server) {
     this.#server = server;
   }
 
-  static async to(port: number): Promise<Wire> {
+  static async to(port: number): Promise<InterruptibleProxy> {
     const server = createServer();
-    const wire = new Wire(server);
-    server.on("connection", (near) => {
-      const far = connect(port, "127.0.0.1");
-      const pair = { near, far };
-      wire.#pairs.add(pair);
+    const proxy = new InterruptibleProxy(server);
+    server.on("connection", (clientSide) => {
+      const serverSide = connect(port, "127.0.0.1");
+      const pair = { clientSide, serverSide };
+      proxy.#pairs.add(pair);
       for (const [from, to] of [
-        [near, far],
-        [far, near],
+        [clientSide, serverSide],
+        [serverSide, clientSide],
       ] as const) {
         from.on("data", (chunk) => void to.write(chunk));
         from.on("error", () => undefined);
-        from.on("close", () => wire.#pairs.has(pair) && to.destroy());
+        from.on("close", () => proxy.#pairs.has(pair) && to.destroy());
       }
     });
     await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
     const address = server.address();
-    wire.#port = typeof address === "object" && address !== null ? address.port : 0;
-    return wire;
+    proxy.#port = typeof address === "object" && address !== null ? address.port : 0;
+    return proxy;
   }
 
   get address(): string {
@@ -151,7 +151,7 @@ export class Wire {
   cut(): void {
     for (const pair of this.#pairs) {
       this.#pairs.delete(pair);
-      for (const socket of [pair.near, pair.far]) {
+      for (const socket of [pair.clientSide, pair.serverSide]) {
         socket.removeAllListeners("data");
         socket.pause();
         this.#cutSockets.add(socket);
@@ -162,16 +162,16 @@ export class Wire {
   readonly #cutSockets = new Set<Socket>();
 
   /** Closes the connection on the dialling side only, which leaves the other side half-open. */
-  resetNear(): void {
-    const nears = [...this.#pairs].map(({ near }) => near);
+  resetClientSide(): void {
+    const clientSockets = [...this.#pairs].map(({ clientSide }) => clientSide);
     this.cut();
-    for (const near of nears) near.destroy();
+    for (const clientSide of clientSockets) clientSide.destroy();
   }
 
   close(): void {
-    for (const { near, far } of this.#pairs) {
-      near.destroy();
-      far.destroy();
+    for (const { clientSide, serverSide } of this.#pairs) {
+      clientSide.destroy();
+      serverSide.destroy();
     }
     for (const socket of this.#cutSockets) socket.destroy();
     this.#server.close();

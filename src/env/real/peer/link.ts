@@ -209,11 +209,11 @@ class RealPeerNetwork implements PeerNetwork, ConnectionOwner {
 
   #newDialer(key: string): Dialer {
     const dialer = new Dialer([], {
-      peer: () => this.#nameOf(key),
+      peerName: () => this.#nameOf(key),
       identity: this.#options.identity,
       ...this.#effects,
-      isWanted: () => this.#needsConnection(key),
-      connected: (socket, address) => {
+      needsConnection: () => this.#needsConnection(key),
+      onConnected: (socket, address) => {
         const presentedKey = keyOf(socket);
         if (presentedKey === key && this.#handler.admits(key)) {
           this.#register(new PeerConnection(socket, key, address, true, this));
@@ -221,7 +221,7 @@ class RealPeerNetwork implements PeerNetwork, ConnectionOwner {
         }
         socket.on("error", () => undefined);
         socket.destroy();
-        dialer.failed(
+        dialer.recordFailure(
           address,
           presentedKey === key
             ? "the peer is not admitted by this server"
@@ -309,9 +309,9 @@ class RealPeerNetwork implements PeerNetwork, ConnectionOwner {
     const [localClusterId, peerClusterId] = [this.#options.clusterId(), connection.hello?.clusterId];
     if (localClusterId !== undefined && peerClusterId !== undefined && localClusterId !== peerClusterId) {
       const reason = `it belongs to cluster ${peerClusterId}, but this is cluster ${localClusterId}`;
-      if (!connection.isDialled) this.#logRejection(publicKey, address, reason);
+      if (!connection.isOutgoing) this.#logRejection(publicKey, address, reason);
       connection.end(`this is cluster ${localClusterId}, not ${peerClusterId}`);
-      this.lost(connection, reason);
+      this.onConnectionLost(connection, reason);
       return;
     }
     this.#getOrCreatePair(publicKey).helloReceived(candidate);
@@ -331,7 +331,7 @@ class RealPeerNetwork implements PeerNetwork, ConnectionOwner {
         // Of two peers, the one with the lower key chooses the connection. If that is a clone, it sees each attempt
         // succeed before the peer's rejection arrives. So do not reset the dial back-off if this process was just
         // rejected as a clone.
-        if (!this.#wasRejectedAsClone(key)) this.#dialers.get(key)?.succeeded();
+        if (!this.#wasRejectedAsClone(key)) this.#dialers.get(key)?.recordSuccess();
         this.#handler.connected?.(key);
       },
       drop: ({ connection }, reason) => {
@@ -339,7 +339,7 @@ class RealPeerNetwork implements PeerNetwork, ConnectionOwner {
         connection.end(reason);
         if (wasUp) this.#notifyLost(key, reason);
       },
-      cloned: ({ host, connection: { address } }) => {
+      reportClone: ({ host, connection: { address } }) => {
         this.#clones.set(key, { address: host, atMs: this.monotonicMs() });
         this.#logRejection(key, address, alreadyConnected);
       },
@@ -348,12 +348,12 @@ class RealPeerNetwork implements PeerNetwork, ConnectionOwner {
     return pair;
   }
 
-  chosen(connection: PeerConnection): void {
+  onChosenByPeer(connection: PeerConnection): void {
     const candidate = this.#candidates.get(connection);
     if (candidate !== undefined) this.#pairs.get(connection.publicKey)?.onChosenByPeer(candidate);
   }
 
-  received(connection: PeerConnection, frame: Uint8Array): void {
+  onFrame(connection: PeerConnection, frame: Uint8Array): void {
     this.#handler.received(connection.publicKey, frame);
   }
 
@@ -362,7 +362,7 @@ class RealPeerNetwork implements PeerNetwork, ConnectionOwner {
     if (candidate !== undefined) this.#pairs.get(connection.publicKey)?.probeSucceeded(candidate);
   }
 
-  lost(connection: PeerConnection, reason: string): void {
+  onConnectionLost(connection: PeerConnection, reason: string): void {
     const candidate = this.#candidates.get(connection);
     const { publicKey, address } = connection;
     const pair = this.#pairs.get(publicKey);
@@ -371,12 +371,12 @@ class RealPeerNetwork implements PeerNetwork, ConnectionOwner {
     const isRejectedAsClone = reason === alreadyConnected;
     if (isRejectedAsClone) this.#rejectedAsCloneAtMs.set(publicKey, this.monotonicMs());
     if (wasInUse) this.#notifyLost(publicKey, reason);
-    else if (!connection.isDialled && connection.hello === undefined) this.#logRejection(publicKey, address, reason);
+    else if (!connection.isOutgoing && connection.hello === undefined) this.#logRejection(publicKey, address, reason);
     pair?.onConnectionLost(candidate);
     if (!this.#needsConnection(publicKey)) return;
     this.#pairs.delete(publicKey);
     const dialer = this.#dialers.get(publicKey);
-    if (connection.isDialled && (!wasInUse || isRejectedAsClone)) dialer?.failed(address, reason, true);
+    if (connection.isOutgoing && (!wasInUse || isRejectedAsClone)) dialer?.recordFailure(address, reason, true);
     else dialer?.scheduleAttempt();
   }
 
@@ -386,7 +386,7 @@ class RealPeerNetwork implements PeerNetwork, ConnectionOwner {
     this.#handler.disconnected?.(key);
   }
 
-  closed(connection: PeerConnection): void {
+  onSocketClosed(connection: PeerConnection): void {
     this.#candidates.delete(connection);
     if (this.#candidates.size === 0) this.#onAllConnectionsClosed?.();
   }

@@ -16,7 +16,7 @@ function createPair(isDecidingSide: boolean) {
   const created = new Pair<ReturnType<typeof createConnection>>(isDecidingSide, {
     use: ({ name }) => void actions.push(`use ${name}`),
     drop: ({ name }, reason) => void actions.push(`drop ${name}: ${reason}`),
-    cloned: ({ name }) => void actions.push(`cloned ${name}`),
+    reportClone: ({ name }) => void actions.push(`cloned ${name}`),
   });
   return { actions, make: createConnection, pair: created };
 }

@@ -23,7 +23,7 @@ export interface PairActions<C extends Candidate> {
    * Reports a clone: a second process with the peer's key that keeps connecting while the connected process is still
    * alive.
    */
-  cloned(connection: C): void;
+  reportClone(connection: C): void;
 }
 
 /**
@@ -90,7 +90,7 @@ export class Pair<C extends Candidate> {
   /** A connection responded to its probe. */
   probeSucceeded(connection: C): void {
     if (connection !== this.#inUse) return;
-    if (this.#rival?.isRepeated) this.#actions.cloned(this.#rival.connection);
+    if (this.#rival?.isRepeated) this.#actions.reportClone(this.#rival.connection);
     if (this.#rival !== undefined) this.#rival = { ...this.#rival, isRepeated: false };
     // Keep the waiting connections, because the peer may be about to choose one.
     if (!this.#isDecidingSide) return;

@@ -5,7 +5,7 @@ import type { Random } from "../../random.ts";
 
 const dayMs = 86_400_000;
 /** Certificates are backdated by this much, to allow for clock skew between nodes and clients. */
-const skewMs = 5 * 60_000;
+const clockSkewMs = 5 * 60_000;
 const algorithm = { name: "ECDSA", namedCurve: "P-256", hash: "SHA-256" };
 
 /** The notBefore date of every CA. It is earlier than the creation of any Wherry CA. */
@@ -15,12 +15,12 @@ const caNotBefore = new Date(Date.UTC(2025, 0, 1));
 const unlimitedValidity = { notBefore: new Date(0), notAfter: new Date("9999-12-31T23:59:59Z") };
 
 type CertificateIssuer = Record<"createPeerIdentity", (commonName: string) => Promise<KeyPair>> &
-  Pick<Pki, "createCa" | "issue" | "issueForKey" | "createRequest" | "readRequest" | "certify">;
+  Pick<Pki, "createCa" | "issue" | "issueForKey" | "createRequest" | "readRequest" | "signRequest">;
 
 /** Issues certificates with WebCrypto, on Bun, Deno and Node. Loaded on first use: see pki.ts. */
 export function certificateIssuer(clock: Clock, random: Random): CertificateIssuer {
   const validity = (days: number) => ({
-    notBefore: new Date(clock.now() - skewMs),
+    notBefore: new Date(clock.now() - clockSkewMs),
     notAfter: new Date(clock.now() + days * dayMs),
   });
   const alternativeNamesOf = ({ extensions }: x509.Pkcs10CertificateRequest) =>
@@ -137,7 +137,7 @@ export function certificateIssuer(clock: Clock, random: Random): CertificateIssu
       };
     },
 
-    async certify(ca, requestPem, { usages, keyEncipherment, validSeconds }) {
+    async signRequest(ca, requestPem, { usages, keyEncipherment, validSeconds }) {
       const csr = new x509.Pkcs10CertificateRequest(requestPem);
       const issuer = new x509.X509Certificate(ca.certificatePem);
       const names = alternativeNamesOf(csr);

@@ -42,7 +42,7 @@ test("a peer identity is self-signed, never expires, and has its key's hash", as
   expect(identity.publicKeySha256).toMatch(/^[A-Za-z0-9+/]{43}=$/);
   const certificate = new X509Certificate(identity.certificatePem);
   expect(certificate.verify(certificate.publicKey)).toBe(true);
-  expect(await pki.matches(identity)).toBe(true);
+  expect(await pki.keyMatchesCertificate(identity)).toBe(true);
 });
 
 test("different keys have different hashes", async () => {
@@ -54,10 +54,10 @@ test("different keys have different hashes", async () => {
 
 test("a key matches only its own certificate, and invalid PEM matches nothing", async () => {
   const [one, two] = [await pki.createCa("a", 1), await pki.createCa("a", 1)];
-  expect(await pki.matches(one)).toBe(true);
-  expect(await pki.matches({ ...one, privateKeyPem: two.privateKeyPem })).toBe(false);
-  expect(await pki.matches({ ...one, privateKeyPem: "" })).toBe(false);
-  expect(await pki.matches({ ...one, certificatePem: "torn" })).toBe(false);
+  expect(await pki.keyMatchesCertificate(one)).toBe(true);
+  expect(await pki.keyMatchesCertificate({ ...one, privateKeyPem: two.privateKeyPem })).toBe(false);
+  expect(await pki.keyMatchesCertificate({ ...one, privateKeyPem: "" })).toBe(false);
+  expect(await pki.keyMatchesCertificate({ ...one, certificatePem: "torn" })).toBe(false);
 });
 
 test("a certificate is issued for a valid CSR, but a tampered CSR is rejected", async () => {
@@ -86,10 +86,10 @@ test("a certificate is issued for a valid CSR, but a tampered CSR is rejected", 
   });
   const ca = await pki.createCa("wherry-ca", 10);
   const options = { usages: ["client" as const], keyEncipherment: false, validSeconds: 600 };
-  const certificatePem = await pki.certify(ca, pem, options);
+  const certificatePem = await pki.signRequest(ca, pem, options);
   const privateKey = await crypto.subtle.exportKey("pkcs8", keys.privateKey);
   const privateKeyPem = x509.PemConverter.encode(privateKey, "PRIVATE KEY");
-  expect(await pki.matches({ certificatePem, privateKeyPem })).toBeTrue();
+  expect(await pki.keyMatchesCertificate({ certificatePem, privateKeyPem })).toBeTrue();
   const info = await pki.inspect(certificatePem);
   expect(info).toMatchObject({ commonName: "jane", organizations: ["clerks"], dnsNames: ["jane.example"] });
   expect(Math.round((info.notAfter - realClock.now()) / 60_000)).toBe(10);
@@ -121,5 +121,5 @@ test.each([
   expect(pki.readRequest(pem)).rejects.toThrow("not plain text");
   const ca = await pki.createCa("wherry-ca", 10);
   const options = { usages: ["client" as const], keyEncipherment: false, validSeconds: 600 };
-  expect(pki.certify(ca, pem, options)).rejects.toThrow("not plain text");
+  expect(pki.signRequest(ca, pem, options)).rejects.toThrow("not plain text");
 });

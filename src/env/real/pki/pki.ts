@@ -29,10 +29,10 @@ export function realPki(clock: Clock, random: Random): Pki {
     createRequest: async (dnsNames) => (await loadIssuer()).createRequest(dnsNames),
     createStubRequest,
     readRequest: async (requestPem) => (await loadIssuer()).readRequest(requestPem),
-    certify: async (ca, requestPem, options) => (await loadIssuer()).certify(ca, requestPem, options),
+    signRequest: async (ca, requestPem, options) => (await loadIssuer()).signRequest(ca, requestPem, options),
     inspect: async (certificatePem) => inspect(certificatePem),
     isIssuedBy: async (certificatePem, caPem) => isIssuedBy(certificatePem, caPem),
-    matches: async (pair) => matches(pair),
+    keyMatchesCertificate: async (pair) => keyMatchesCertificate(pair),
   };
 }
 
@@ -66,7 +66,7 @@ function isIssuedBy(certificatePem: string, caPem: string): boolean {
   }
 }
 
-function matches({ certificatePem, privateKeyPem }: KeyPair): boolean {
+function keyMatchesCertificate({ certificatePem, privateKeyPem }: KeyPair): boolean {
   try {
     const certificateKey = new X509Certificate(certificatePem).publicKey.export({ type: "spki", format: "der" });
     return createPublicKey(privateKeyPem).export({ type: "spki", format: "der" }).equals(certificateKey);

@@ -60,7 +60,7 @@ export class DockerConnection {
   }
 
   /** True if image inspections report where an image came from. */
-  get reportsOrigins(): boolean {
+  get reportsImageSources(): boolean {
     return this.#apiMinor >= 53;
   }
 
@@ -68,7 +68,7 @@ export class DockerConnection {
    * True for Docker 26 or later, whose containerd image store records an image's source repositories in `docker save`
    * archives.
    */
-  get exportsOrigins(): boolean {
+  get exportsImageSources(): boolean {
     return this.#apiMinor >= 45;
   }
 

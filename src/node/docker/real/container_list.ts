@@ -17,16 +17,16 @@ import {
 } from "../responses.ts";
 import type { DockerConnection } from "./connection.ts";
 import type { HiddenContainers } from "./hidden_containers.ts";
-import type { DockerAccounts } from "./image_accounts.ts";
+import type { DockerImageFiles } from "./image_accounts.ts";
 
 export interface ContainerListOptions {
   readonly connection: DockerConnection;
   readonly clusterUid: string;
   readonly clock: Clock;
   /** Tracks containers that still run although Docker no longer lists them. */
-  readonly hidden: HiddenContainers | undefined;
+  readonly hiddenContainers: HiddenContainers | undefined;
   /** Filters out the temporary "reader" containers that read an image's user accounts. */
-  readonly accounts: Pick<DockerAccounts, "withoutReaders">;
+  readonly imageFiles: Pick<DockerImageFiles, "withoutReaders">;
 }
 
 /** How long a list waits for the inspection of a container that may be starting. */
@@ -40,31 +40,31 @@ export class ContainerList {
    */
   readonly #inspectionCache = new Map<string, InspectedContainer>();
   /** Containers whose inspection has timed out and is still in flight. */
-  readonly #timedOut = new Set<string>();
+  readonly #timedOutIds = new Set<string>();
   /** Containers that this process created and has not started. They need no inspection. */
-  readonly #unstarted = new Set<string>();
+  readonly #unstartedIds = new Set<string>();
   /**
    * Containers that are being started. They are not inspected, because Docker would block until the start finishes and
    * delay the list for every pod.
    */
-  readonly #starting = new Set<string>();
+  readonly #startingIds = new Set<string>();
 
   constructor(options: ContainerListOptions) {
     this.#options = options;
   }
 
   recordCreated(id: string): void {
-    this.#unstarted.add(id);
+    this.#unstartedIds.add(id);
   }
 
   recordStartRequested(id: string): void {
-    this.#unstarted.delete(id);
-    this.#starting.add(id);
+    this.#unstartedIds.delete(id);
+    this.#startingIds.add(id);
   }
 
   /** Records that a start request has finished, whether or not it succeeded. */
   recordStartSettled(id: string): void {
-    this.#starting.delete(id);
+    this.#startingIds.delete(id);
   }
 
   /** Caches the inspection result of a running container that the caller has already inspected. */
@@ -73,7 +73,7 @@ export class ContainerList {
   }
 
   recordRemovalRequested(id: string): void {
-    this.#unstarted.delete(id);
+    this.#unstartedIds.delete(id);
   }
 
   recordRemoved(id: string): void {
@@ -112,7 +112,7 @@ export class ContainerList {
    * every listed container, which takes milliseconds each with the containerd image store.
    */
   async #summariesOf(podUids: readonly string[] | undefined): Promise<ContainerSummary[]> {
-    if (podUids === undefined) return this.#options.accounts.withoutReaders(await this.summaries([]));
+    if (podUids === undefined) return this.#options.imageFiles.withoutReaders(await this.summaries([]));
     return (await Promise.all(podUids.map((uid) => this.summaries([`${labels.podUid}=${uid}`])))).flat();
   }
 
@@ -121,7 +121,7 @@ export class ContainerList {
    * created during the list request is not mistaken for a container that Docker has lost.
    */
   #expectedIds(podUids: readonly string[] | undefined): string[] {
-    if (podUids === undefined) return this.#options.hidden?.tracked() ?? [];
+    if (podUids === undefined) return this.#options.hiddenContainers?.trackedIds() ?? [];
     const cached = [...this.#inspectionCache.values()];
     return cached.filter(({ Config }) => podUids.includes(Config.Labels[labels.podUid] ?? "")).map(({ Id }) => Id);
   }
@@ -131,13 +131,13 @@ export class ContainerList {
   ): Promise<{ sandboxes: readonly ObservedSandbox[]; containers: readonly ObservedContainer[] }> {
     const expected = this.#expectedIds(podUids);
     const summaries = await this.#summariesOf(podUids);
-    await this.#options.hidden?.reconcile(expected, summaries);
+    await this.#options.hiddenContainers?.reconcile(expected, summaries);
     const inspected = await Promise.all(
       summaries.map(async (summary) => {
         const { Id: id, State: state } = summary;
         const cached = this.#inspectionCache.get(`${id} ${state}`);
         if (cached) return cached;
-        if (state === "created" && this.#unstarted.has(id)) return inspectionFromSummary(summary);
+        if (state === "created" && this.#unstartedIds.has(id)) return inspectionFromSummary(summary);
         if (state === "created") return this.#inspectCreated(summary);
         const fresh = await this.inspect(id);
         if (fresh && fresh.State.Status === state) this.#inspectionCache.set(`${id} ${state}`, fresh);
@@ -161,7 +161,7 @@ export class ContainerList {
     const hasLeftState = (id = "", state = "") => (isComplete || states.has(id)) && states.get(id) !== state;
     for (const key of this.#inspectionCache.keys())
       if (hasLeftState(...key.split(" "))) this.#inspectionCache.delete(key);
-    for (const id of this.#unstarted) if (hasLeftState(id, "created")) this.#unstarted.delete(id);
+    for (const id of this.#unstartedIds) if (hasLeftState(id, "created")) this.#unstartedIds.delete(id);
   }
 
   /**
@@ -172,16 +172,16 @@ export class ContainerList {
   #inspectCreated(summary: ContainerSummary): Promise<InspectedContainer | undefined> {
     const { Id: id } = summary;
     const fallback = inspectionFromSummary(summary);
-    if (this.#starting.has(id) || this.#timedOut.has(id)) return Promise.resolve(fallback);
+    if (this.#startingIds.has(id) || this.#timedOutIds.has(id)) return Promise.resolve(fallback);
     const settled = new AbortController();
     const inspection = this.inspect(id).finally(() => {
       settled.abort();
-      this.#timedOut.delete(id);
+      this.#timedOutIds.delete(id);
     });
     inspection.catch(() => undefined);
     const fallbackAfterTimeout = sleep(this.#options.clock, inspectTimeoutMs, settled.signal).then(() => {
       if (settled.signal.aborted) return inspection;
-      this.#timedOut.add(id);
+      this.#timedOutIds.add(id);
       return fallback;
     });
     return Promise.race([inspection, fallbackAfterTimeout]);

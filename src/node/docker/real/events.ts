@@ -14,18 +14,18 @@ export interface EventOptions {
   readonly clock: Clock;
   readonly log: Log;
   /** Called for each new stream. Docker may have restarted since the last one. */
-  connected(): void;
+  onConnected(): void;
 }
 
-export async function* followEvents(options: EventOptions, signal: AbortSignal): AsyncGenerator<RuntimeEvent> {
-  const { connection, clock, log, clusterUid, connected } = options;
+export async function* watchDockerEvents(options: EventOptions, signal: AbortSignal): AsyncGenerator<RuntimeEvent> {
+  const { connection, clock, log, clusterUid, onConnected } = options;
   const types: Readonly<Record<string, RuntimeEvent["type"]>> = { start: "started", die: "died", destroy: "removed" };
   let delayMs = 100;
   while (!signal.aborted) {
     try {
       const filters = { type: ["container"], label: [`${labels.cluster}=${clusterUid}`] };
       const stream = await connection.stream("GET", "/events", { query: { filters }, signal });
-      connected();
+      onConnected();
       // Events may have been missed, so make the consumer list again.
       yield { type: "other", podUid: "" };
       delayMs = 100;

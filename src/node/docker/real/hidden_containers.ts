@@ -27,7 +27,7 @@ export function markerDirectory(dataDir: string): string {
 
 interface ContainerProcess {
   readonly pid: number;
-  readonly parent: number;
+  readonly parentPid: number;
 }
 
 /**
@@ -42,7 +42,7 @@ async function processesOf(ids: readonly string[]): Promise<ContainerProcess[]> 
     if (!ids.some((id) => cgroups.includes(id))) continue;
     const status = await read(pid, "status");
     if (/^State:\s+[^ZX\s]/m.test(status))
-      found.push({ pid: Number(pid), parent: Number(/^PPid:\s+(\d+)/m.exec(status)?.[1]) });
+      found.push({ pid: Number(pid), parentPid: Number(/^PPid:\s+(\d+)/m.exec(status)?.[1]) });
   }
   return found;
 }
@@ -79,7 +79,7 @@ export class HiddenContainers {
   }
 
   /** The containers that may have processes. */
-  tracked(): string[] {
+  trackedIds(): string[] {
     return [...this.#ids];
   }
 
@@ -121,7 +121,7 @@ export class HiddenContainers {
       // As with `docker stop`, only each container's first process gets SIGTERM.
       const pids = new Set(running.map(({ pid }) => pid));
       signalAll(
-        running.filter(({ parent }) => !pids.has(parent)),
+        running.filter(({ parentPid }) => !pids.has(parentPid)),
         "SIGTERM",
       );
       await this.#waitForExit(ids, graceMs);

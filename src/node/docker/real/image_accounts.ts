@@ -26,7 +26,7 @@ const maxFileBytes = 4 * 2 ** 20;
 const maxSymlinks = 8;
 const maxCachedImages = 128;
 
-export interface DockerAccountsOptions {
+export interface DockerImageFilesOptions {
   readonly connection: {
     request(method: string, path: string, call: { body: unknown; timeoutMs: number }): Promise<unknown>;
     stream(
@@ -37,11 +37,11 @@ export interface DockerAccountsOptions {
   };
   readonly clock: Clock;
   readonly clusterUid: string;
-  remove(containerId: string): Promise<void>;
+  removeContainer(containerId: string): Promise<void>;
 }
 
-export class DockerAccounts {
-  readonly #options: DockerAccountsOptions;
+export class DockerImageFiles {
+  readonly #options: DockerImageFilesOptions;
   /** Cached accounts by image ID, oldest first. */
   readonly #cache = new Map<string, Promise<ImageAccounts>>();
   /** The `imageReader` label values of the reader containers that are in use. */
@@ -50,11 +50,11 @@ export class DockerAccounts {
   /** Serialises copies into the same directory, because two services may share a volume. */
   readonly #copyLocks = new KeyedMutex();
 
-  constructor(options: DockerAccountsOptions) {
+  constructor(options: DockerImageFilesOptions) {
     this.#options = options;
   }
 
-  of(imageId: string): Promise<ImageAccounts> {
+  readAccounts(imageId: string): Promise<ImageAccounts> {
     const cached = this.#cache.get(imageId);
     if (cached !== undefined) return cached;
     const accounts = this.#read(imageId).catch((error: unknown) => {
@@ -70,9 +70,9 @@ export class DockerAccounts {
   /** Filters reader containers out of a list, and removes any that a crash left behind. */
   async withoutReaders(summaries: readonly ContainerSummary[]): Promise<ContainerSummary[]> {
     for (const { Id: id, Labels: containerLabels } of summaries) {
-      const reader = containerLabels[labels.imageReader];
-      if (reader !== undefined && !this.#activeReaders.has(reader))
-        await this.#options.remove(id).catch(() => undefined);
+      const readerLabel = containerLabels[labels.imageReader];
+      if (readerLabel !== undefined && !this.#activeReaders.has(readerLabel))
+        await this.#options.removeContainer(id).catch(() => undefined);
     }
     return summaries.filter(({ Labels: containerLabels }) => containerLabels[labels.imageReader] === undefined);
   }
@@ -81,29 +81,29 @@ export class DockerAccounts {
    * Copies the image's files at `containerPath` into `hostPath`, if that directory is empty. To trigger Docker's own
    * copy, this creates a container with a volume backed by the directory.
    */
-  fill(image: string, { hostPath, containerPath }: Mount): Promise<void> {
-    const { connection, clock, clusterUid, remove } = this.#options;
+  copyIntoVolume(image: string, { hostPath, containerPath }: Mount): Promise<void> {
+    const { connection, clock, clusterUid, removeContainer } = this.#options;
     return this.#copyLocks.run(hostPath, async () => {
-      const reader = `${clock.now()} ${hostPath}`;
+      const readerLabel = `${clock.now()} ${hostPath}`;
       const DriverConfig = { Name: "local", Options: { type: "none", o: "bind", device: hostPath } };
       const body = {
         Image: image,
         Entrypoint: ["/never-started"],
         NetworkDisabled: true,
-        Labels: { [labels.cluster]: clusterUid, [labels.imageReader]: reader },
+        Labels: { [labels.cluster]: clusterUid, [labels.imageReader]: readerLabel },
         HostConfig: {
           NetworkMode: "none",
           Mounts: [{ Type: "volume", Target: containerPath, VolumeOptions: { DriverConfig } }],
         },
       };
-      this.#activeReaders.add(reader);
+      this.#activeReaders.add(readerLabel);
       try {
         const created = await connection.request("POST", "/containers/create", { body, timeoutMs: copyTimeoutMs });
-        await remove(CreateResponse.parse(created).Id);
+        await removeContainer(CreateResponse.parse(created).Id);
       } catch (error) {
         throw dockerError(`copy ${containerPath} of the image ${image} into its volume`, error);
       } finally {
-        this.#activeReaders.delete(reader);
+        this.#activeReaders.delete(readerLabel);
       }
     });
   }
@@ -127,17 +127,17 @@ export class DockerAccounts {
   }
 
   async #withReader<T>(imageId: string, readTimeoutMs: number, read: (id: string, signal: AbortSignal) => Promise<T>) {
-    const { connection, clock, clusterUid, remove } = this.#options;
-    const reader = `${clock.now()} ${this.#nextReaderId++} ${imageId}`;
+    const { connection, clock, clusterUid, removeContainer } = this.#options;
+    const readerLabel = `${clock.now()} ${this.#nextReaderId++} ${imageId}`;
     const body = {
       Image: imageId,
       Entrypoint: ["/never-started"],
       NetworkDisabled: true,
-      Labels: { [labels.cluster]: clusterUid, [labels.imageReader]: reader },
+      Labels: { [labels.cluster]: clusterUid, [labels.imageReader]: readerLabel },
       HostConfig: { NetworkMode: "none" },
     };
     const timeout = abortAfter(clock, readTimeoutMs);
-    this.#activeReaders.add(reader);
+    this.#activeReaders.add(readerLabel);
     try {
       const { Id: id } = CreateResponse.parse(
         await connection.request("POST", "/containers/create", { body, timeoutMs: requestTimeoutMs }),
@@ -145,16 +145,16 @@ export class DockerAccounts {
       try {
         return await read(id, timeout.signal);
       } finally {
-        await remove(id).catch(() => undefined);
+        await removeContainer(id).catch(() => undefined);
       }
     } finally {
       timeout.cancel();
-      this.#activeReaders.delete(reader);
+      this.#activeReaders.delete(readerLabel);
     }
   }
 
   /** Reads a file from a reader container, following symlinks. Returns "" if the file does not exist. */
-  async #readFile(id: string, path: string, signal: AbortSignal, links = 0): Promise<string> {
+  async #readFile(id: string, path: string, signal: AbortSignal, symlinksFollowed = 0): Promise<string> {
     const archive = await this.#options.connection
       .stream("GET", `/containers/${id}/archive`, { query: { path }, signal, timeoutMs: requestTimeoutMs })
       .catch((error: unknown) => {
@@ -174,7 +174,7 @@ export class DockerAccounts {
     } finally {
       archive.destroy();
     }
-    if (target === undefined || links >= maxSymlinks) return Buffer.concat(chunks).toString();
-    return this.#readFile(id, posix.resolve(posix.dirname(path), target), signal, links + 1);
+    if (target === undefined || symlinksFollowed >= maxSymlinks) return Buffer.concat(chunks).toString();
+    return this.#readFile(id, posix.resolve(posix.dirname(path), target), signal, symlinksFollowed + 1);
   }
 }

@@ -32,7 +32,7 @@ export class DockerImages {
   async status(image: string): Promise<ObservedImage | undefined> {
     try {
       const inspected = InspectedImage.parse(await this.#connection.request("GET", `/images/${image}/json`));
-      return observedImage(inspected, this.#connection.reportsOrigins);
+      return observedImage(inspected, this.#connection.reportsImageSources);
     } catch (error) {
       if (statusOf(error) === 404) return undefined;
       throw dockerError(`inspect the image ${image}`, error);
@@ -44,7 +44,7 @@ export class DockerImages {
    * that archive is the only place where the containerd image store exposes them.
    */
   async sources(imageId: string): Promise<readonly string[] | undefined> {
-    if (!this.#connection.exportsOrigins) return undefined;
+    if (!this.#connection.exportsImageSources) return undefined;
     const reading = this.#sources.get(imageId) ?? this.#readSources(imageId);
     this.#sources.set(imageId, reading);
     try {
@@ -56,8 +56,8 @@ export class DockerImages {
   }
 
   async #readSources(imageId: string): Promise<readonly string[]> {
-    const limits = { signal: AbortSignal.timeout(loadTimeoutMs), timeoutMs: slowRequestMs };
-    const contents = await scanArchive(await this.#connection.stream("GET", `/images/${imageId}/get`, limits));
+    const requestOptions = { signal: AbortSignal.timeout(loadTimeoutMs), timeoutMs: slowRequestMs };
+    const contents = await scanArchive(await this.#connection.stream("GET", `/images/${imageId}/get`, requestOptions));
     if (!contents.documents.has("index.json")) throw new Error("its archive has no index");
     return archivedSources(contents);
   }
@@ -95,8 +95,8 @@ export class DockerImages {
 
   async save(tag: string, signal: AbortSignal): Promise<AsyncIterable<Uint8Array>> {
     try {
-      const limits = { signal, timeoutMs: slowRequestMs };
-      return verifiedArchive(await this.#connection.stream("GET", `/images/${tag}/get`, limits));
+      const requestOptions = { signal, timeoutMs: slowRequestMs };
+      return verifiedArchive(await this.#connection.stream("GET", `/images/${tag}/get`, requestOptions));
     } catch (error) {
       throw dockerError(`save the image ${tag}`, error);
     }
@@ -124,11 +124,15 @@ export class DockerImages {
    */
   async #upload(
     archive: Iterable<Uint8Array> | AsyncIterable<Uint8Array>,
-    limits: { readonly timeoutMs: number; readonly signal?: AbortSignal },
+    requestOptions: { readonly timeoutMs: number; readonly signal?: AbortSignal },
   ): Promise<void> {
     const file = Readable.from(archive, { objectMode: false });
     const readFailure = new Promise<never>((_, reject) => file.once("error", reject));
-    const loading = this.#connection.stream("POST", "/images/load", { file, query: { quiet: true }, ...limits });
+    const loading = this.#connection.stream("POST", "/images/load", {
+      file,
+      query: { quiet: true },
+      ...requestOptions,
+    });
     for await (const line of jsonLines(await Promise.race([loading, readFailure]))) {
       const { error, errorDetail, stream = "" } = Progress.parse(line);
       const problem = errorDetail?.message ?? error;

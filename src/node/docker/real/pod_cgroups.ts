@@ -10,7 +10,7 @@ import { basename, dirname } from "node:path";
 import { promisify } from "node:util";
 import type { PodLimits, RuntimeVersion } from "../../container/runtime.ts";
 
-const root = "/sys/fs/cgroup";
+const cgroupRoot = "/sys/fs/cgroup";
 const periodMicros = 100_000;
 
 /** The `CgroupParent` of a pod's containers. In a systemd slice name, a hyphen starts a new level of the hierarchy. */
@@ -21,7 +21,9 @@ export function podCgroup(driver: RuntimeVersion["cgroupDriver"], podUid: string
 /** The directory of a process's cgroup, given the text of /proc/PID/cgroup. */
 function processCgroupDir(procCgroupText: string): string {
   const memory = /^\d+:memory:(.*)$/m.exec(procCgroupText)?.[1];
-  return memory === undefined ? `${root}${/^0::(.*)$/m.exec(procCgroupText)?.[1] ?? ""}` : `${root}/memory${memory}`;
+  return memory === undefined
+    ? `${cgroupRoot}${/^0::(.*)$/m.exec(procCgroupText)?.[1] ?? ""}`
+    : `${cgroupRoot}/memory${memory}`;
 }
 
 /**
@@ -36,8 +38,8 @@ async function systemctl(...args: string[]): Promise<void> {
   });
 }
 
-/** Sets the limits of the pod's cgroup `parent`. `pid` is the pod's sandbox process. */
-export async function limitPod(pid: number, parent: string, limits: PodLimits): Promise<void> {
+/** Sets the limits of the pod's cgroup `cgroupParent`. `pid` is the pod's sandbox process. */
+export async function limitPod(pid: number, cgroupParent: string, limits: PodLimits): Promise<void> {
   const { cpuQuotaMicros, memoryBytes } = limits;
   const procCgroupText = await readFile(`/proc/${pid}/cgroup`, "utf8");
   if (/:\/\.\.(\/|$)/m.test(procCgroupText) || !existsSync(processCgroupDir(procCgroupText)))
@@ -48,9 +50,9 @@ export async function limitPod(pid: number, parent: string, limits: PodLimits): 
   // Lines look like "4:memory:/wherry/podUID/ID" in cgroups v1, and "0::/wherry/podUID/ID" in cgroups v2.
   const v1DirectoryOf = (controller: string) => {
     const cgroupPath = new RegExp(`^\\d+:(?:[^:]*,)?${controller}(?:,[^:]*)?:(.*)$`, "m").exec(procCgroupText)?.[1];
-    return cgroupPath === undefined ? undefined : `${root}/${controller}${dirname(cgroupPath)}`;
+    return cgroupPath === undefined ? undefined : `${cgroupRoot}/${controller}${dirname(cgroupPath)}`;
   };
-  const v2Directory = `${root}${dirname(/^0::(.*)$/m.exec(procCgroupText)?.[1] ?? "/")}`;
+  const v2Directory = `${cgroupRoot}${dirname(/^0::(.*)$/m.exec(procCgroupText)?.[1] ?? "/")}`;
   if (memoryBytes !== undefined) {
     const v1Directory = v1DirectoryOf("memory");
     await writeFile(
@@ -64,8 +66,8 @@ export async function limitPod(pid: number, parent: string, limits: PodLimits): 
     else await writeFile(`${v2Directory}/cpu.max`, `${cpuQuotaMicros} ${periodMicros}`);
   }
   if (limits.hugePages)
-    await limitHugePages(v1DirectoryOf("hugetlb"), v2Directory.slice(root.length), limits.hugePages);
-  if (parent.endsWith(".slice")) await setSliceLimits(parent, limits);
+    await limitHugePages(v1DirectoryOf("hugetlb"), v2Directory.slice(cgroupRoot.length), limits.hugePages);
+  if (cgroupParent.endsWith(".slice")) await setSliceLimits(cgroupParent, limits);
 }
 
 /**
@@ -73,7 +75,7 @@ export async function limitPod(pid: number, parent: string, limits: PodLimits): 
  * controller. `v1` is the cgroups v1 directory, if any, and `path` is the cgroups v2 path.
  */
 async function limitHugePages(v1: string | undefined, path: string, pools: NonNullable<PodLimits["hugePages"]>) {
-  let directory = v1 ?? (existsSync(`${root}/cgroup.controllers`) ? root : `${root}/unified`);
+  let directory = v1 ?? (existsSync(`${cgroupRoot}/cgroup.controllers`) ? cgroupRoot : `${cgroupRoot}/unified`);
   if (v1 === undefined) {
     const controllers = await readFile(`${directory}/cgroup.controllers`, "utf8").catch(() => "");
     if (!controllers.includes("hugetlb") || !basename(path).includes("pod")) return;
@@ -118,9 +120,9 @@ export async function limitAllPods(
   driver: RuntimeVersion["cgroupDriver"],
   limits: AllPodsLimits | undefined,
 ): Promise<void> {
-  const isUnified = existsSync(`${root}/cgroup.controllers`);
+  const isUnified = existsSync(`${cgroupRoot}/cgroup.controllers`);
   const directoryOf = (controller: string) =>
-    `${root}${isUnified ? "" : `/${controller}`}/${driver === "systemd" ? "wherry.slice" : "wherry"}`;
+    `${cgroupRoot}${isUnified ? "" : `/${controller}`}/${driver === "systemd" ? "wherry.slice" : "wherry"}`;
   const memoryFile = `${directoryOf("memory")}/${isUnified ? "memory.max" : "memory.limit_in_bytes"}`;
   // Return if there is no earlier limit to clear. "No limit" is "max" in cgroups v2, and nearly 2^63 in cgroups v1.
   if (limits === undefined && !(Number(await readFile(memoryFile, "utf8").catch(() => "max")) < 2 ** 62)) return;
@@ -137,7 +139,7 @@ export async function limitAllPods(
       cpu,
     );
   }
-  if (isUnified) await writeFile(`${root}/cgroup.subtree_control`, "+cpu +memory");
+  if (isUnified) await writeFile(`${cgroupRoot}/cgroup.subtree_control`, "+cpu +memory");
   for (const controller of ["memory", "cpu"]) await mkdir(directoryOf(controller), { recursive: true });
   await writeFile(`${directoryOf("cpu")}/cpu.${isUnified ? "weight" : "shares"}`, String(isUnified ? weight : shares));
   await writeFile(memoryFile, String(limits?.memoryBytes ?? (isUnified ? "max" : -1)));
@@ -147,16 +149,16 @@ export async function limitAllPods(
  * Removes a pod's cgroup, which Docker leaves behind. The pod must have stopped, because stopping a slice kills its
  * processes.
  */
-export async function removePodCgroup(parent: string): Promise<void> {
-  if (parent.endsWith(".slice")) {
-    await systemctl("stop", basename(parent)).catch(() => undefined);
+export async function removePodCgroup(cgroupParent: string): Promise<void> {
+  if (cgroupParent.endsWith(".slice")) {
+    await systemctl("stop", basename(cgroupParent)).catch(() => undefined);
     // Remove the drop-in files that `set-property` created. Without --no-reload, `revert` would also reload all of
     // systemd.
-    await systemctl("revert", "--no-reload", basename(parent)).catch(() => undefined);
+    await systemctl("revert", "--no-reload", basename(cgroupParent)).catch(() => undefined);
     return;
   }
   const selfCgroups = await readFile("/proc/self/cgroup", "utf8");
   const controllers = [...selfCgroups.matchAll(/^\d+:(?:name=)?([^:]*):/gm)].map((match) => match[1] ?? "");
   for (const controller of [...controllers, "unified"])
-    await rmdir(`${root}/${controller}${parent}`).catch(() => undefined);
+    await rmdir(`${cgroupRoot}/${controller}${cgroupParent}`).catch(() => undefined);
 }

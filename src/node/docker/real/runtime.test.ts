@@ -156,13 +156,13 @@ describe.skipIf(!isDockerAvailable)("a real runtime (needs Docker)", () => {
       runtime: runtimeOf(cluster),
       otherCluster: runtimeOf(uid()),
       newUid: uid,
-      programs: {
+      commands: {
         image: "busybox:latest",
-        forever: ["sh", "-c", "trap 'exit 0' TERM; while :; do sleep 1 & wait $!; done"],
+        runsUntilSigterm: ["sh", "-c", "trap 'exit 0' TERM; while :; do sleep 1 & wait $!; done"],
         ignoresSigterm: ["sh", "-c", "trap '' TERM; while :; do sleep 1; done"],
         printAndExit: (out, err, code) => ["sh", "-c", `echo "${out}"; echo "${err}" >&2; exit ${code}`],
-        copy: ["cat"],
-        absent: ["/no/such/program"],
+        copiesStdin: ["cat"],
+        nonexistent: ["/no/such/program"],
       },
     };
   });

@@ -27,22 +27,22 @@ import {
 import { capabilitiesMissing } from "../capabilities.ts";
 import { dockerError, statusOf } from "../errors.ts";
 import { imageStoreOf } from "../image_store.ts";
-import { containerBody, type DockerLimits, limitsBody, type SandboxNamespaces, sandboxBody } from "../requests.ts";
+import { containerBody, type HostRestrictions, limitsBody, type SandboxNamespaces, sandboxBody } from "../requests.ts";
 import { CreateResponse, Info } from "../responses.ts";
 import { runtimeHandlers } from "../runtime_handlers.ts";
 import { requestsConfinement, seLinuxUnsupportedMessage } from "../selinux.ts";
 import { sharedShimOf, shimGroup, withShimGroup } from "../shim_groups.ts";
 import { DockerConnection, slowRequestMs } from "./connection.ts";
 import { ContainerList } from "./container_list.ts";
-import { followEvents } from "./events.ts";
+import { watchDockerEvents } from "./events.ts";
 import { HiddenContainers, markerDirectory } from "./hidden_containers.ts";
 import { hostDevices } from "./host_devices.ts";
-import { DockerAccounts } from "./image_accounts.ts";
+import { DockerImageFiles } from "./image_accounts.ts";
 import { DockerImages } from "./images.ts";
 import { type AllPodsLimits, limitAllPods, limitPod, podCgroup, removePodCgroup } from "./pod_cgroups.ts";
 import { DockerProcesses } from "./processes.ts";
 import { DockerStorage } from "./storage.ts";
-import { StoreRecord } from "./store_record.ts";
+import { ImageStoreRecord } from "./store_record.ts";
 import { workingSetOf } from "./working_set.ts";
 
 export interface DockerOptions {
@@ -68,18 +68,18 @@ class DockerRuntime implements ContainerRuntime {
   readonly #connection: DockerConnection;
   readonly #containerList: ContainerList;
   readonly #processes: DockerProcesses;
-  readonly #accounts: DockerAccounts;
+  readonly #imageFiles: DockerImageFiles;
   readonly #images: DockerImages;
   readonly #storage: DockerStorage;
   readonly #hiddenContainers: HiddenContainers | undefined;
-  readonly #imageStoreRecord: StoreRecord | undefined;
+  readonly #imageStoreRecord: ImageStoreRecord | undefined;
   #imageStoreSwitchMessage: string | undefined;
-  #limits: DockerLimits | undefined;
-  #driver: RuntimeVersion["cgroupDriver"] | undefined;
+  #cachedHostRestrictions: HostRestrictions | undefined;
+  #cachedCgroupDriver: RuntimeVersion["cgroupDriver"] | undefined;
   /** containerd's commit ID, as Docker last reported it. */
   #containerdCommit: string | undefined;
-  #limitPodsResult: Promise<boolean> | undefined;
-  readonly #namespaces = new Map<string, SandboxNamespaces>();
+  #reservationsApplied: Promise<boolean> | undefined;
+  readonly #namespacesBySandboxId = new Map<string, SandboxNamespaces>();
 
   constructor(options: DockerOptions) {
     const { dockerHost, dataDir, clock, log } = options;
@@ -95,14 +95,14 @@ class DockerRuntime implements ContainerRuntime {
     });
     this.#hiddenContainers =
       dataDir === undefined ? undefined : new HiddenContainers(markerDirectory(dataDir), clock, log);
-    this.#imageStoreRecord = dataDir === undefined ? undefined : new StoreRecord(dataDir, clock, log);
-    const remove = (id: string) => this.removeContainer(id);
-    this.#accounts = new DockerAccounts({ ...options, connection: this.#connection, remove });
+    this.#imageStoreRecord = dataDir === undefined ? undefined : new ImageStoreRecord(dataDir, clock, log);
+    const removeContainer = (id: string) => this.removeContainer(id);
+    this.#imageFiles = new DockerImageFiles({ ...options, connection: this.#connection, removeContainer });
     this.#containerList = new ContainerList({
       ...options,
       connection: this.#connection,
-      hidden: this.#hiddenContainers,
-      accounts: this.#accounts,
+      hiddenContainers: this.#hiddenContainers,
+      imageFiles: this.#imageFiles,
     });
     this.#processes = new DockerProcesses({
       connection: this.#connection,
@@ -114,10 +114,10 @@ class DockerRuntime implements ContainerRuntime {
 
   async version(signal?: AbortSignal): Promise<RuntimeVersion> {
     const info = await this.#info(signal);
-    this.#driver = info.CgroupDriver === "systemd" ? "systemd" : "cgroupfs";
+    this.#cachedCgroupDriver = info.CgroupDriver === "systemd" ? "systemd" : "cgroupfs";
     // Apply the node's reservations now, so that they cover pods that are already running. On failure only warn,
     // because each pod that cannot start reports the error again.
-    await this.#limitPods().catch((error: unknown) => this.#options.log.warn(describeError(error)));
+    await this.#applyReservations().catch((error: unknown) => this.#options.log.warn(describeError(error)));
     return {
       name: "docker",
       version: info.ServerVersion.replace(/\+.*$/, ""),
@@ -126,7 +126,7 @@ class DockerRuntime implements ContainerRuntime {
       liveRestore: info.LiveRestoreEnabled,
       ...(info.DockerRootDir === "" ? {} : { dataDir: info.DockerRootDir }),
       ...(this.#imageStoreSwitchMessage === undefined ? {} : { storeSwitch: this.#imageStoreSwitchMessage }),
-      cgroupDriver: this.#driver,
+      cgroupDriver: this.#cachedCgroupDriver,
       handlers: runtimeHandlers(info),
     };
   }
@@ -151,13 +151,19 @@ class DockerRuntime implements ContainerRuntime {
   async createPodSandbox(config: SandboxConfig): Promise<string> {
     const name = containerNameOf(sandboxName, config.pod, config.attempt);
     const driver = await this.#cgroupDriver();
-    const parent = (await this.#limitPods()) || config.limits ? podCgroup(driver, config.pod.uid) : undefined;
+    const cgroupParent =
+      (await this.#applyReservations()) || config.limits ? podCgroup(driver, config.pod.uid) : undefined;
     const sharedShim = sharedShimOf(config);
     const labelledConfig = {
       ...config,
       labels: { ...config.labels, ...(sharedShim && { [labels.sharedShim]: sharedShim }) },
     };
-    const baseBody = sandboxBody(labelledConfig, this.#options.clusterUid, await this.#dockerLimits(), parent);
+    const baseBody = sandboxBody(
+      labelledConfig,
+      this.#options.clusterUid,
+      await this.#hostRestrictions(),
+      cgroupParent,
+    );
     const body = withShimGroup(baseBody, await this.#shimGroup(sharedShim ?? config.pod.uid));
     const create = () => this.#create(name, body, { [labels.podAddress]: config.podAddress });
     let id: string;
@@ -168,12 +174,12 @@ class DockerRuntime implements ContainerRuntime {
       await this.#images.loadPause();
       id = await create();
     }
-    this.#namespaces.set(id, {
+    this.#namespacesBySandboxId.set(id, {
       hostPid: config.hostPid,
       hostIpc: config.hostIpc,
       shareProcessNamespace: config.shareProcessNamespace,
       sharedShim,
-      ...(parent === undefined ? {} : { cgroupParent: parent }),
+      ...(cgroupParent === undefined ? {} : { cgroupParent }),
     });
     return id;
   }
@@ -187,7 +193,7 @@ class DockerRuntime implements ContainerRuntime {
    * Applies the node's resource reservations to the pods' parent cgroup, once. Returns true if the node reserves any
    * resources.
    */
-  #limitPods(): Promise<boolean> {
+  #applyReservations(): Promise<boolean> {
     const apply = async () => {
       const { podsLimits } = this.#options;
       if (podsLimits === undefined) return false;
@@ -198,20 +204,20 @@ class DockerRuntime implements ContainerRuntime {
       });
       return limits !== undefined;
     };
-    this.#limitPodsResult ??= apply().catch((cause: unknown) => {
-      this.#limitPodsResult = undefined;
+    this.#reservationsApplied ??= apply().catch((cause: unknown) => {
+      this.#reservationsApplied = undefined;
       throw new Error("Cannot apply --system-reserved and --kube-reserved to the pods' cgroup", { cause });
     });
-    return this.#limitPodsResult;
+    return this.#reservationsApplied;
   }
 
   async #cgroupDriver(): Promise<RuntimeVersion["cgroupDriver"]> {
-    this.#driver ??= (await this.version()).cgroupDriver;
-    return this.#driver;
+    this.#cachedCgroupDriver ??= (await this.version()).cgroupDriver;
+    return this.#cachedCgroupDriver;
   }
 
-  async #limitsOf({ security }: ContainerConfig): Promise<DockerLimits> {
-    const limits = await this.#dockerLimits();
+  async #hostRestrictionsFor({ security }: ContainerConfig): Promise<HostRestrictions> {
+    const limits = await this.#hostRestrictions();
     const needsNoWorkaround = !security.privileged || limits.missingCapabilities.length === 0;
     const { detectsMissingCapabilities } = this.#connection;
     return needsNoWorkaround ? limits : { ...limits, detectsMissingCapabilities, devices: await hostDevices() };
@@ -221,8 +227,8 @@ class DockerRuntime implements ContainerRuntime {
    * Detects the host's restrictions. Docker runs as root on this host, so it is assumed to have the same restrictions
    * as this process.
    */
-  async #dockerLimits(): Promise<DockerLimits> {
-    if (this.#limits) return this.#limits;
+  async #hostRestrictions(): Promise<HostRestrictions> {
+    if (this.#cachedHostRestrictions) return this.#cachedHostRestrictions;
     let lowestOomScore = -1000;
     let missingCapabilities: readonly string[] = [];
     try {
@@ -233,8 +239,8 @@ class DockerRuntime implements ContainerRuntime {
       this.#options.log.debug("cannot read this process's capabilities", { error: describeError(error) });
     }
     const hasIpv6 = existsSync("/proc/sys/net/ipv6/conf/all/disable_ipv6");
-    this.#limits = { lowestOomScore, missingCapabilities, hasIpv6 };
-    return this.#limits;
+    this.#cachedHostRestrictions = { lowestOomScore, missingCapabilities, hasIpv6 };
+    return this.#cachedHostRestrictions;
   }
 
   /**
@@ -282,10 +288,10 @@ class DockerRuntime implements ContainerRuntime {
       );
     if (inspected?.State.Status === "running") this.#containerList.recordRunning(sandboxId, inspected);
     const limits = inspected?.Config.Labels[labels.podLimits];
-    const parent = inspected?.HostConfig.CgroupParent ?? "";
+    const cgroupParent = inspected?.HostConfig.CgroupParent ?? "";
     // Call limitPod even if the pod has no limits. It then only checks that the host's cgroups are visible, which the
     // node's resource reservations also require.
-    if (parent !== "") await limitPod(pid, parent, JSON.parse(limits ?? "{}"));
+    if (cgroupParent !== "") await limitPod(pid, cgroupParent, JSON.parse(limits ?? "{}"));
     return { pid };
   }
 
@@ -313,18 +319,19 @@ class DockerRuntime implements ContainerRuntime {
   }
 
   async removePodSandbox(sandboxId: string): Promise<void> {
-    const parent = (await this.#namespacesOf(sandboxId).catch(() => undefined))?.cgroupParent;
-    const podUid = parent && (await this.#containerList.inspect(sandboxId))?.Config.Labels[labels.podUid];
-    this.#namespaces.delete(sandboxId);
+    const cgroupParent = (await this.#namespacesOf(sandboxId).catch(() => undefined))?.cgroupParent;
+    const podUid = cgroupParent && (await this.#containerList.inspect(sandboxId))?.Config.Labels[labels.podUid];
+    this.#namespacesBySandboxId.delete(sandboxId);
     await this.removeContainer(sandboxId);
-    if (!parent || !podUid) return;
+    if (!cgroupParent || !podUid) return;
     // Keep the cgroup if a newer sandbox of the same pod is using it.
     const others = await this.#containerList.summaries([`${labels.podUid}=${podUid}`]);
-    if (others.every(({ State: state }) => state === "exited" || state === "created")) await removePodCgroup(parent);
+    if (others.every(({ State: state }) => state === "exited" || state === "created"))
+      await removePodCgroup(cgroupParent);
   }
 
   async #namespacesOf(sandboxId: string): Promise<SandboxNamespaces> {
-    const cached = this.#namespaces.get(sandboxId);
+    const cached = this.#namespacesBySandboxId.get(sandboxId);
     if (cached) return cached;
     const inspected = await this.#containerList.inspect(sandboxId);
     if (!inspected) throw new RuntimeError("NotFound", `Cannot find the sandbox ${sandboxId}: it was removed`);
@@ -335,7 +342,7 @@ class DockerRuntime implements ContainerRuntime {
       sharedShim: inspected.Config.Labels[labels.sharedShim],
       ...(inspected.HostConfig.CgroupParent === "" ? {} : { cgroupParent: inspected.HostConfig.CgroupParent }),
     };
-    this.#namespaces.set(sandboxId, found);
+    this.#namespacesBySandboxId.set(sandboxId, found);
     return found;
   }
 
@@ -343,7 +350,8 @@ class DockerRuntime implements ContainerRuntime {
     await this.#requireSeLinux(config.security.seLinuxLabel);
     await this.#requireCdi(config.cdiDevices ?? []);
     const namespaces = await this.#namespacesOf(sandboxId);
-    for (const mount of config.mounts) if (mount.fillFromImage) await this.#accounts.fill(config.image, mount);
+    for (const mount of config.mounts)
+      if (mount.fillFromImage) await this.#imageFiles.copyIntoVolume(config.image, mount);
     const profile = config.security.seccompProfile;
     const seccomp =
       profile === "default"
@@ -356,7 +364,7 @@ class DockerRuntime implements ContainerRuntime {
       namespaces,
       config,
       this.#options.clusterUid,
-      await this.#limitsOf(config),
+      await this.#hostRestrictionsFor(config),
       seccomp,
     );
     const name = containerNameOf(config.name, config.pod, config.attempt);
@@ -445,12 +453,12 @@ class DockerRuntime implements ContainerRuntime {
     try {
       // Check the usage first, because with cgroups v2 the kernel would accept a lower limit and OOM-kill the
       // container.
-      const inUse = limit === undefined ? 0 : await this.#memoryInUse(containerId);
-      if (limit !== undefined && inUse > limit)
+      const usedBytes = limit === undefined ? 0 : await this.#memoryInUse(containerId);
+      if (limit !== undefined && usedBytes > limit)
         throw new RuntimeError(
           "InvalidArgument",
           // Kubernetes' e2e tests match the text from "memory limit" onwards.
-          `Cannot ${action}: attempting to set memory limit (${limit}) below current usage (${inUse})`,
+          `Cannot ${action}: attempting to set memory limit (${limit}) below current usage (${usedBytes})`,
         );
       await this.#connection.request("POST", `/containers/${containerId}/update`, { body: limitsBody(resources) });
     } catch (error) {
@@ -476,8 +484,8 @@ class DockerRuntime implements ContainerRuntime {
   }
 
   events(signal: AbortSignal): AsyncIterable<RuntimeEvent> {
-    const connected = () => this.#storage.invalidate();
-    return followEvents({ ...this.#options, connection: this.#connection, connected }, signal);
+    const onConnected = () => this.#storage.invalidate();
+    return watchDockerEvents({ ...this.#options, connection: this.#connection, onConnected }, signal);
   }
 
   imageDirectory(): Promise<string | undefined> {
@@ -497,11 +505,11 @@ class DockerRuntime implements ContainerRuntime {
   }
 
   imageAccounts(imageId: string): Promise<ImageAccounts> {
-    return this.#accounts.of(imageId);
+    return this.#imageFiles.readAccounts(imageId);
   }
 
   unpackImage(imageId: string, directory: string, signal: AbortSignal): Promise<void> {
-    return this.#accounts.unpack(imageId, directory, signal);
+    return this.#imageFiles.unpack(imageId, directory, signal);
   }
 
   pullImage(image: string, signal?: AbortSignal, credentials?: RegistryCredentials): Promise<void> {

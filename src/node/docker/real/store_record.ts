@@ -16,7 +16,7 @@ type StoreFile = z.infer<typeof StoreFile>;
 /** After the image store is switched, errors about missing images mention the switch for this long. */
 const mentionSwitchForMs = 7 * 24 * 3_600_000;
 
-export class StoreRecord {
+export class ImageStoreRecord {
   readonly #path: string;
   readonly #clock: Clock;
   readonly #log: Log;

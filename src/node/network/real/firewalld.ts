@@ -8,7 +8,7 @@ import { run } from "../../../env/real/host/run_tool.ts";
 export const firewalldTable = "firewalld";
 
 /**
- * The prefix of the rules that `admitUdp` adds. Rich rules cannot have a comment, so Wherry's rules are identified by
+ * The prefix of the rules that `allowUdp` adds. Rich rules cannot have a comment, so Wherry's rules are identified by
  * their priority.
  */
 const udpRulePrefix = 'rule priority="-10043"';
@@ -23,11 +23,11 @@ async function firewallCmd(...args: readonly string[]): Promise<string | undefin
 }
 
 /** Adds the network to the trusted zone. Returns true on success. */
-export async function trust(network: string): Promise<boolean> {
+export async function addToTrustedZone(network: string): Promise<boolean> {
   return (await firewallCmd("--zone=trusted", `--add-source=${network}`)) !== undefined;
 }
 
-export async function distrust(networks: readonly string[]): Promise<void> {
+export async function removeFromTrustedZone(networks: readonly string[]): Promise<void> {
   await firewallCmd("--zone=trusted", ...networks.map((network) => `--remove-source=${network}`));
 }
 
@@ -38,8 +38,10 @@ async function zones(): Promise<string[]> {
 }
 
 /** Allows UDP from each given address to the given port. Returns true on success. */
-export async function admitUdp(from: readonly { readonly address: string; readonly port: number }[]): Promise<boolean> {
-  const rules = from.map(
+export async function allowUdp(
+  sources: readonly { readonly address: string; readonly port: number }[],
+): Promise<boolean> {
+  const rules = sources.map(
     ({ address, port }) =>
       `--add-rich-rule=${udpRulePrefix} family="ipv4" source address="${address}" port port="${port}" protocol="udp" accept`,
   );
@@ -51,7 +53,7 @@ export async function admitUdp(from: readonly { readonly address: string; readon
 const ipv6RulePrefix = 'rule priority="-10044"';
 
 /** Opens exactly these TCP ports for IPv6. Returns true if any port had to be added. */
-export async function admitIpv6(ports: readonly number[]): Promise<boolean> {
+export async function setOpenIpv6Ports(ports: readonly number[]): Promise<boolean> {
   const wanted = ports.map((port) => `${ipv6RulePrefix} family="ipv6" port port="${port}" protocol="tcp" accept`);
   let added = false;
   for (const zone of await zones()) {
@@ -72,7 +74,7 @@ export async function admitIpv6(ports: readonly number[]): Promise<boolean> {
  * Reads the ports that `admitIpv6` has opened from the output of `nft list table inet firewalld`, which is cheaper than
  * running firewall-cmd.
  */
-export function parseAdmittedIpv6Ports(listing: string): number[] {
+export function parseOpenIpv6Ports(listing: string): number[] {
   // Rich rules with a negative priority are in these chains.
   const preChains = listing.match(/chain filter_IN_\S+_pre \{[^}]*\}/g) ?? [];
   const rules = preChains.join("\n").matchAll(/^\s*meta nfproto ipv6 tcp dport (\d+) .*accept$/gm);

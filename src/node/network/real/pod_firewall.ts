@@ -16,7 +16,7 @@ import {
 import {
   chainChange,
   changeScript,
-  type FirewallNames,
+  type FirewallConfig,
   firewallComment,
   legacyIptablesMessage,
   manualFixFor,
@@ -33,7 +33,13 @@ import {
   sourceTable,
 } from "../source_rules.ts";
 import { listChains, removeRules } from "./firewall_rules.ts";
-import { admitIpv6, distrust, firewalldTable, parseAdmittedIpv6Ports, trust } from "./firewalld.ts";
+import {
+  addToTrustedZone,
+  firewalldTable,
+  parseOpenIpv6Ports,
+  removeFromTrustedZone,
+  setOpenIpv6Ports,
+} from "./firewalld.ts";
 
 export interface FirewallOpenResult {
   /** Describes each rule or setting that was added. */
@@ -44,19 +50,19 @@ export interface FirewallOpenResult {
   acceptsAllDnat: boolean;
 }
 
-export async function openForPods(network: Omit<FirewallNames, "ipv6Ports">): Promise<FirewallOpenResult> {
-  const result = await openForward();
+export async function openForPods(network: Omit<FirewallConfig, "ipv6Ports">): Promise<FirewallOpenResult> {
+  const result = await openForwardChain();
   const { opened, problems } = result;
   if (await areLegacyTablesUnreadable()) problems.push(legacyIptablesMessage);
   const chains = await listChains();
   if (chains.length === 0) return result;
-  const names = { ...network, ipv6Ports: await ipv6Ports() };
+  const config = { ...network, ipv6Ports: await ipv6Ports() };
   let isFirewalldLocked = false;
   for (const chain of chains) {
     const { family, table, name } = chain;
     const { stdout: listing } = await run("nft", ["-a", "list", "chain", family, table, name]);
     if (family !== "ip6" && acceptsAllDnat(listing)) result.acceptsAllDnat = true;
-    const change = chainChange(chain, listing, names);
+    const change = chainChange(chain, listing, config);
     if (change.missing.length + change.outdated.length === 0) continue;
     const { code } = await run("nft", ["-f", "-"], changeScript(chain, change));
     if (change.missing.length === 0) continue;
@@ -65,12 +71,12 @@ export async function openForPods(network: Omit<FirewallNames, "ipv6Ports">): Pr
       continue;
     }
     isFirewalldLocked ||= table === firewalldTable;
-    if (mentionsPods((await run("nft", ["list", "table", family, table])).stdout, names)) continue;
-    if (table === firewalldTable && (await trust(names.clusterCidr)))
+    if (mentionsPods((await run("nft", ["list", "table", family, table])).stdout, config)) continue;
+    if (table === firewalldTable && (await addToTrustedZone(config.clusterCidr)))
       opened.push("pod network in firewalld's trusted zone");
-    else problems.push(manualFixFor(chain, change.missing, names));
+    else problems.push(manualFixFor(chain, change.missing, config));
   }
-  if (isFirewalldLocked && (await openFirewalldIpv6(names.ipv6Ports))) opened.push("IPv6 ports in firewalld");
+  if (isFirewalldLocked && (await openFirewalldIpv6(config.ipv6Ports))) opened.push("IPv6 ports in firewalld");
   return result;
 }
 
@@ -84,16 +90,16 @@ async function ipv6Ports(): Promise<number[]> {
 }
 
 async function openFirewalldIpv6(ports: readonly number[]): Promise<boolean> {
-  const openPorts = parseAdmittedIpv6Ports((await run("nft", ["list", "table", "inet", firewalldTable])).stdout);
+  const openPorts = parseOpenIpv6Ports((await run("nft", ["list", "table", "inet", firewalldTable])).stdout);
   const isCurrent = openPorts.length === ports.length && ports.every((port) => openPorts.includes(port));
-  return !isCurrent && admitIpv6(ports);
+  return !isCurrent && setOpenIpv6Ports(ports);
 }
 
 /**
  * Allows pod traffic in iptables' FORWARD chain. When Docker enables IP forwarding, it sets that chain's policy to
  * DROP, and expects other software to add its accept rules to the DOCKER-USER chain.
  */
-export async function openForward(): Promise<FirewallOpenResult> {
+export async function openForwardChain(): Promise<FirewallOpenResult> {
   const result = { wasMissing: false, acceptsAllDnat: false };
   for (const tool of await iptablesTools()) {
     const ruleDump = (await savedRules(tool)) ?? "";
@@ -159,6 +165,6 @@ export async function closeForPods(networks: readonly string[]): Promise<void> {
   await removeRules(firewallComment, chains);
   await run("nft", ["delete", "table", "ip", sourceTable]);
   if (!chains.some(({ table }) => table === firewalldTable)) return;
-  await distrust(networks);
-  await admitIpv6([]);
+  await removeFromTrustedZone(networks);
+  await setOpenIpv6Ports([]);
 }

@@ -22,10 +22,10 @@ import type {
   NodeRoute,
   PodNetwork,
 } from "../pod_network_link.ts";
-import { addressRules, bridgeName, bridgeRules, podTable } from "../pod_rules.ts";
+import { bridgeName, bridgeRules, natRules, podTable } from "../pod_rules.ts";
 import { sourceTable } from "../source_rules.ts";
 import { vethOf } from "../veth_name.ts";
-import { closeForPods, ensureSourceFilter, openForPods, openForward, updateSourceFilter } from "./pod_firewall.ts";
+import { closeForPods, ensureSourceFilter, openForPods, openForwardChain, updateSourceFilter } from "./pod_firewall.ts";
 import { PodRoutes } from "./pod_routes.ts";
 import { loadOrCreatePrivateKey, publicKeyOf } from "./wireguard_key.ts";
 
@@ -44,7 +44,7 @@ const legacyCheckRounds = 3;
  * The required sysctls, by path in /proc/sys. IPv6 is disabled on the bridge, because pods must not get router
  * advertisements.
  */
-const kernelSettings: readonly (readonly [string, string])[] = [
+const requiredSysctls: readonly (readonly [string, string])[] = [
   ["net/ipv4/ip_forward", "1"],
   [`net/ipv6/conf/${bridgeName}/disable_ipv6`, "1"],
 ];
@@ -87,9 +87,9 @@ class LinuxPodNetwork implements PodNetwork {
     try {
       this.#mtu = config.mtu ?? (await this.#defaultMtu());
       const { neighbours: nodes } = this.#routes;
-      const rules = runOrThrow("nft", ["-f", "-"], addressRules(config, nodes, this.#nodeIp));
+      const rules = runOrThrow("nft", ["-f", "-"], natRules(config, nodes, this.#nodeIp));
       const { clusterCidr, serviceCidr } = config;
-      const firewall = ensureSourceFilter({ clusterCidr, serviceCidr, nodes }).then(openForward);
+      const firewall = ensureSourceFilter({ clusterCidr, serviceCidr, nodes }).then(openForwardChain);
       await Promise.all([this.#prepareBridge(config), rules, this.#applyBridgeRules(config), firewall]);
       await this.#applySysctls();
       this.#nodeConfig = config;
@@ -131,7 +131,7 @@ class LinuxPodNetwork implements PodNetwork {
   }
 
   async #applySysctls(): Promise<void> {
-    for (const [path, value] of kernelSettings) {
+    for (const [path, value] of requiredSysctls) {
       try {
         await writeFile(`/proc/sys/${path}`, value);
         this.#unwritableSysctls.delete(path);
@@ -179,8 +179,8 @@ class LinuxPodNetwork implements PodNetwork {
    */
   #openForPods({ clusterCidr, serviceCidr }: NodeNetworkConfig): Promise<string[]> {
     const open = async () => {
-      const names = { bridge: bridgeName, proxyAddress: this.#proxyAddress, clusterCidr };
-      const { opened, problems, acceptsAllDnat } = await openForPods(names);
+      const firewallConfig = { bridge: bridgeName, proxyAddress: this.#proxyAddress, clusterCidr };
+      const { opened, problems, acceptsAllDnat } = await openForPods(firewallConfig);
       this.#firewallProblems = problems;
       const sources = { clusterCidr, serviceCidr, nodes: this.#routes.neighbours, acceptsAllDnat };
       return (await updateSourceFilter(sources)) ? [...opened, `nft table ${sourceTable}`] : opened;
@@ -211,7 +211,7 @@ class LinuxPodNetwork implements PodNetwork {
     ]);
     // Read synchronously, because each asynchronous read would wake this thread three times.
     const devices = readFileSync("/proc/net/dev", "utf8");
-    const settings = kernelSettings.map(([path]) => realKernelFiles.read(`/proc/sys/${path}`));
+    const settings = requiredSysctls.map(([path]) => realKernelFiles.read(`/proc/sys/${path}`));
     const missing: string[] = [];
     const links = new Set([...devices.matchAll(/^\s*(\S+):/gm)].map((match) => match[1] ?? ""));
     if (!links.has(bridgeName)) missing.push(`bridge ${bridgeName}`);
@@ -223,7 +223,7 @@ class LinuxPodNetwork implements PodNetwork {
       false,
     );
     if (isTableMissing) missing.push(`nft table ${podTable}`);
-    for (const [at, [path, value]] of kernelSettings.entries())
+    for (const [at, [path, value]] of requiredSysctls.entries())
       if (settings[at]?.trim() !== value && !this.#unwritableSysctls.has(path)) missing.push(`sysctl ${path}`);
     return missing;
   }
@@ -237,7 +237,7 @@ class LinuxPodNetwork implements PodNetwork {
       const { neighbours } = this.#routes;
       const config = this.#nodeConfig;
       if (config !== undefined && [localNode.nodeIp, ...neighbours].join() !== before) {
-        await runOrThrow("nft", ["-f", "-"], addressRules(config, neighbours, localNode.nodeIp));
+        await runOrThrow("nft", ["-f", "-"], natRules(config, neighbours, localNode.nodeIp));
         const opened = await this.#openForPods(config);
         if (opened.length > 0) this.#log.info("opened the host's firewall for pods", { added: opened.join(", ") });
       }

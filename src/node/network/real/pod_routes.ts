@@ -15,9 +15,9 @@ import {
   routeText,
   type Underlay,
   vxlan,
-  vxlanDevice,
-  vxlanNeighbours,
-  vxlanTargets,
+  vxlanDeviceCommand,
+  vxlanFdbCommands,
+  vxlanNeighbourCommands,
   wireguard,
   wireguardConfig,
 } from "../node_paths.ts";
@@ -44,7 +44,7 @@ export class PodRoutes {
   }
 
   /** Sets exactly these routes. If a route cannot be set, sets the remaining routes and then throws. */
-  async set(routes: readonly NodeRoute[], own: LocalEndpoint): Promise<void> {
+  async set(routes: readonly NodeRoute[], localEndpoint: LocalEndpoint): Promise<void> {
     const failures: string[] = [];
     const attempt = async <T>(name: string, work: () => T | Promise<T>): Promise<T | undefined> => {
       try {
@@ -65,7 +65,9 @@ export class PodRoutes {
     for (const kind of ["vxlan", "wireguard"] as const) {
       const tunnelled = nodePaths.filter((nodePath) => nodePath.kind === kind);
       const prepare = () =>
-        kind === "vxlan" ? this.#prepareVxlan(tunnelled, own) : this.#prepareWireguard(tunnelled, own);
+        kind === "vxlan"
+          ? this.#prepareVxlan(tunnelled, localEndpoint)
+          : this.#prepareWireguard(tunnelled, localEndpoint);
       const isPrepared = await attempt(kind, () => prepare().then(() => true));
       // If a tunnel cannot be set up, its nodes get no route. Traffic never falls back to an unencrypted path.
       if (!isPrepared) nodePaths = nodePaths.filter((nodePath) => nodePath.kind !== kind);
@@ -76,16 +78,16 @@ export class PodRoutes {
         await run("ip", ["route", "del", podCidr, "proto", String(routeProtocol)]);
     const installedPaths: NodePath[] = [];
     for (const nodePath of nodePaths) {
-      const text = routeText(nodePath, own.podCidr);
+      const text = routeText(nodePath, localEndpoint.podCidr);
       const isSet = await attempt(text, () =>
         runOrThrow("ip", ["route", "replace", ...text.split(" ")]).then(() => true),
       );
       if (isSet) installedPaths.push(nodePath);
     }
     this.#nodePaths = installedPaths;
-    this.#localEndpoint = own;
+    this.#localEndpoint = localEndpoint;
     if (failures.length > 0) throw new Error(`Cannot set up routes to pods on other nodes: ${failures.join("; ")}`);
-    void this.#measurePathMtus(installedPaths, own);
+    void this.#measurePathMtus(installedPaths, localEndpoint);
   }
 
   async #underlay({ via }: NodeRoute): Promise<Underlay> {
@@ -99,7 +101,7 @@ export class PodRoutes {
   }
 
   /** Measures the path MTUs, and updates the routes. Never throws. */
-  async #measurePathMtus(nodePaths: readonly NodePath[], own: LocalEndpoint): Promise<void> {
+  async #measurePathMtus(nodePaths: readonly NodePath[], localEndpoint: LocalEndpoint): Promise<void> {
     const nowMs = performance.now();
     for (const nodePath of nodePaths)
       try {
@@ -108,14 +110,14 @@ export class PodRoutes {
         if (nowMs - (this.#pathMtu.get(key)?.atMs ?? Number.NEGATIVE_INFINITY) < pathMtuTtlMs) continue;
         const mtu = (await measurePathMtu(nodePath.via, linkMtu)) ?? linkMtu;
         this.#pathMtu.set(key, { mtu, atMs: nowMs });
-        if (mtu === previousMtu || this.#localEndpoint !== own) continue;
+        if (mtu === previousMtu || this.#localEndpoint !== localEndpoint) continue;
         this.#log.info("the path MTU to another node is smaller than the link MTU", {
           node: nodePath.nodeName,
           bytes: mtu,
           link: linkMtu,
         });
         const corrected = nodePathOf(nodePath, await this.#underlay(nodePath));
-        await runOrThrow("ip", ["route", "replace", ...routeText(corrected, own.podCidr).split(" ")]);
+        await runOrThrow("ip", ["route", "replace", ...routeText(corrected, localEndpoint.podCidr).split(" ")]);
       } catch (error) {
         this.#log.debug("cannot measure the path MTU to another node", {
           via: nodePath.via,
@@ -136,12 +138,12 @@ export class PodRoutes {
     const mtu = Math.max(...nodePaths.map((nodePath) => nodePath.mtu));
     const lines = [
       ...(exists && !isCurrent ? [`link del ${device}`] : []),
-      ...(isCurrent ? [] : [vxlanDevice(nodeIp, podCidr)]),
+      ...(isCurrent ? [] : [vxlanDeviceCommand(nodeIp, podCidr)]),
       `link set ${device} mtu ${mtu} up`,
-      ...vxlanNeighbours(nodePaths),
+      ...vxlanNeighbourCommands(nodePaths),
     ];
     await runOrThrow("ip", ["-batch", "-"], batch(lines));
-    await runOrThrow("bridge", ["-batch", "-"], batch(vxlanTargets(nodePaths)));
+    await runOrThrow("bridge", ["-batch", "-"], batch(vxlanFdbCommands(nodePaths)));
   }
 
   async #prepareWireguard(nodePaths: readonly NodePath[], { mayRoam }: LocalEndpoint): Promise<void> {
@@ -161,8 +163,11 @@ export class PodRoutes {
     }
     // Ignore a failure here. If `wg` is not installed, the `syncconf` call below reports that.
     const output = await run("wg", ["show", device, "latest-handshakes"]).catch(() => undefined);
-    const known = peersWithHandshake(output?.stdout ?? "");
-    const config = wireguardConfig(await loadOrCreatePrivateKey(this.#keyFile), nodePaths, { mayRoam, known });
+    const handshakenPeers = peersWithHandshake(output?.stdout ?? "");
+    const config = wireguardConfig(await loadOrCreatePrivateKey(this.#keyFile), nodePaths, {
+      mayRoam,
+      handshakenPeers,
+    });
     try {
       await runOrThrow("wg", ["syncconf", device, "/dev/stdin"], config);
     } catch (error) {
@@ -181,9 +186,9 @@ export class PodRoutes {
     ]);
   }
 
-  /** Describes the routes that another process has removed. `kernel` is the result of `readKernelRoutes`. */
-  missingRoutes(kernel: ReadonlySet<string>): string[] {
-    return this.#nodePaths.map(kernelRouteText).flatMap((route) => (kernel.has(route) ? [] : `route ${route}`));
+  /** Describes the routes that another process has removed. `kernelRoutes` is the result of `readKernelRoutes`. */
+  missingRoutes(kernelRoutes: ReadonlySet<string>): string[] {
+    return this.#nodePaths.map(kernelRouteText).flatMap((route) => (kernelRoutes.has(route) ? [] : `route ${route}`));
   }
 
   /** The IPs of the nodes that are reached without a tunnel. */

@@ -10,7 +10,7 @@ import { changeRules, iptablesTools, savedRules } from "../../../env/real/net/ip
 import { type FirewallChain, insertRules } from "../nftables_firewall.ts";
 import { type NodePath, vxlan, wireguard } from "../node_paths.ts";
 import { listChains, removeRules } from "./firewall_rules.ts";
-import { admitUdp, firewalldTable, removeUdpRules } from "./firewalld.ts";
+import { allowUdp, firewalldTable, removeUdpRules } from "./firewalld.ts";
 
 const tableName = "wherry_tunnel";
 const comment = "wherry tunnel";
@@ -43,7 +43,7 @@ const vxlanPeersOf = (nodePaths: readonly NodePath[]) =>
  * Drops VXLAN packets with Wherry's VNI unless they come from these nodes. Other software's tunnels have different
  * VNIs.
  */
-function guardRules(nodePaths: readonly NodePath[]): string {
+function vxlanFilterRules(nodePaths: readonly NodePath[]): string {
   const peers = vxlanPeersOf(nodePaths);
   const wherryVxlanMatch = `udp dport ${vxlan.port} @th,96,24 ${vxlan.vni}`;
   return batch([
@@ -59,7 +59,7 @@ function guardRules(nodePaths: readonly NodePath[]): string {
 }
 
 /** Updates the table that drops VXLAN packets from unknown sources. Returns true if the table had to be written. */
-async function updateGuardTable(nodePaths: readonly NodePath[]): Promise<boolean> {
+async function updateVxlanFilter(nodePaths: readonly NodePath[]): Promise<boolean> {
   const nodes = vxlanPeersOf(nodePaths);
   const { stdout: listing } = await run("nft", ["list", "chain", "ip", tableName, "input"]);
   if (nodes.length === 0) {
@@ -69,7 +69,7 @@ async function updateGuardTable(nodePaths: readonly NodePath[]): Promise<boolean
   // nft prints a set of one address without braces.
   const listedPeers = new Set(/ip saddr != (.*) drop/.exec(listing)?.[1]?.match(/[\d.]+/g));
   if (listedPeers.size === nodes.length && nodes.every((node) => listedPeers.has(node))) return false;
-  await runOrThrow("nft", ["-f", "-"], guardRules(nodePaths));
+  await runOrThrow("nft", ["-f", "-"], vxlanFilterRules(nodePaths));
   return true;
 }
 
@@ -82,7 +82,7 @@ export async function openForTunnels(
 ): Promise<{ opened: string[]; problems: string[] }> {
   const sources = allowedSourcesOf(nodePaths);
   const [opened, problems]: [string[], string[]] = [
-    (await updateGuardTable(nodePaths)) ? [`nft table ${tableName}`] : [],
+    (await updateVxlanFilter(nodePaths)) ? [`nft table ${tableName}`] : [],
     [],
   ];
   if (sources.length === 0) return { opened, problems };
@@ -99,8 +99,8 @@ export async function openForTunnels(
     const chainName = `${family} ${table} ${name}`;
     if ((await run("nft", ["-f", "-"], insertRules(chain, missing))).code === 0)
       opened.push(`accept rules for tunnels in ${chainName}`);
-    else if (await admitsAll(chain, sources)) continue;
-    else if (table === firewalldTable && (await admitUdp(sources)))
+    else if (await allowsAllSources(chain, sources)) continue;
+    else if (table === firewalldTable && (await allowUdp(sources)))
       opened.push("accept rules for tunnels in firewalld");
     else
       problems.push(
@@ -113,7 +113,7 @@ export async function openForTunnels(
 }
 
 /** Whether the firewall that owns the table already has a rule for each source, in any of the table's chains. */
-async function admitsAll({ family, table }: FirewallChain, sources: readonly TunnelSource[]): Promise<boolean> {
+async function allowsAllSources({ family, table }: FirewallChain, sources: readonly TunnelSource[]): Promise<boolean> {
   const { stdout: listing } = await run("nft", ["list", "table", family, table]);
   return sources.every(({ address, port }) => listing.includes(`ip saddr ${address} udp dport ${port} `));
 }
@@ -122,9 +122,9 @@ const iptablesRuleOf = ({ address, port }: TunnelSource) =>
   `INPUT ${address === anyAddress ? "" : `-s ${address}/32 `}-p udp -m udp --dport ${port} -m comment --comment "${comment}" -j ACCEPT`;
 
 async function addIptablesRules(tool: IptablesTool, sources: readonly TunnelSource[]): Promise<boolean> {
-  const saved = (await savedRules(tool)) ?? "";
-  const inputMayDrop = /^:INPUT DROP/m.test(saved) || /^-A INPUT (?!.*(wherry|-j ACCEPT))/m.test(saved);
-  const missing = sources.map(iptablesRuleOf).filter((match) => !saved.includes(`-A ${match}`));
+  const ruleDump = (await savedRules(tool)) ?? "";
+  const inputMayDrop = /^:INPUT DROP/m.test(ruleDump) || /^-A INPUT (?!.*(wherry|-j ACCEPT))/m.test(ruleDump);
+  const missing = sources.map(iptablesRuleOf).filter((match) => !ruleDump.includes(`-A ${match}`));
   if (!inputMayDrop || missing.length === 0) return false;
   await changeRules(tool, "-I", missing);
   return true;

@@ -127,7 +127,7 @@ export function dockerFreezer({ dockerHost, clock, statePath, thawCommand }: Fre
   }
 
   return {
-    untilThawed: (id) => pendingThaws.get(id),
+    untilUnpaused: (id) => pendingThaws.get(id),
     wasPausedSince: (id, sinceMs) =>
       pendingThaws.has(id) || (thawedAtMs.get(id) ?? Number.NEGATIVE_INFINITY) >= sinceMs,
 

@@ -17,7 +17,7 @@ for await (const line of createInterface({ input: process.stdin })) {
     const unprobed = addresses.filter((address) => !result.probed.has(address));
     console.log(unprobed.length > 0 ? `not probed: ${unprobed}` : [...result.addresses].join());
   } else {
-    await link.hold(addresses.map((address) => ({ address, isShared: verb === "hold" })));
+    await link.setAddresses(addresses.map((address) => ({ address, hasStandby: verb === "hold" })));
     console.log("held");
   }
 }
