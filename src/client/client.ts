@@ -107,7 +107,10 @@ export class Client {
     return { items, resourceVersion: page.resourceVersion };
   }
 
-  /** Creates the object in the namespace given in its metadata. */
+  /**
+   * Creates the object in the namespace given in its metadata. Set `restored` if the object comes from a backup, so
+   * that the server relaxes validation.
+   */
   async create<T extends KubeObject>(
     kind: Kind<T>,
     object: NoInfer<T>,

@@ -35,8 +35,8 @@ export function sleep(clock: Clock, delayMs: number, signal?: AbortSignal): Prom
 }
 
 /**
- * Returns the time until the next multiple of `everyMs`. Polling loops use it so that they all wake the process at the
- * same moments, because waking up costs more CPU than most polls do.
+ * Returns the time until the next multiple of `intervalMs`. Polling loops use it so that they all wake the process at
+ * the same moments, because waking up costs more CPU than most polls do.
  */
 export function untilNextTickMs(clock: Clock, intervalMs: number): number {
   const leftMs = intervalMs - (clock.monotonicMs() % intervalMs);

@@ -43,6 +43,7 @@ export interface KubeletOptions {
    * one of the pod's volumes has expired. Failed probes do not kill a frozen pod.
    */
   readonly lastFrozenMs?: (podUid: string) => number | undefined;
+  /** Tracks the containers that a backup or a snapshot has paused, so that their probes do not fail. */
   readonly paused?: PausedContainers | undefined;
   readonly podNetwork: PodNetwork;
   readonly clock: Clock;

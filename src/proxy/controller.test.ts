@@ -108,8 +108,8 @@ class TestCluster {
   }
 
   /**
-   * Calls the proxy controller's `waitUntilDrained`, which resolves once the address gets no new connections. The returned
-   * `done` flag becomes true at that point.
+   * Calls the proxy controller's `waitUntilDrained`, which resolves once the address gets no new connections.
+   * The returned `done` flag becomes true at that point.
    */
   watch(address: string, podUid?: string): { done: boolean; abort(): void } {
     const abort = new AbortController();

@@ -51,7 +51,8 @@ export function resourcePath(
   namespace: string | undefined,
   ...segments: readonly string[]
 ): string {
-  // Such a path would address the collection or the namespace, and a DELETE would remove all of it.
+  // Reject an empty name, "." and "..". The path would then address the entire collection or namespace, which a DELETE
+  // would remove.
   if (segments[0] === "") throw new Error("resource name may not be empty");
   for (const part of [kind.namespaced ? namespace : undefined, ...segments])
     if (part === "." || part === "..") throw new Error(`invalid resource name "${part}": may not be '${part}'`);

@@ -8,7 +8,10 @@ import type { DiscoveredGroup } from "./discovery.ts";
  */
 const emptySchema = message("custom", {});
 
-/** Converts discovered resources to kinds for `KindRegistry.setCustom`, which ignores any built-in kinds among them. */
+/**
+ * Converts discovered resources to kinds for `KindRegistry.setCustom`. The result may include built-in kinds, which the
+ * registry ignores.
+ */
 export function customKinds(groups: readonly DiscoveredGroup[]): AnyKind[] {
   return groups.flatMap(({ metadata, versions }) =>
     versions.flatMap(({ version, resources }) =>

@@ -1,7 +1,7 @@
 /**
  * Reconstructs containers that were removed outside Wherry (`docker rm -f`, `docker system prune`, a new data root)
- * from the pod's status, which still lists them. Without this, a pod with `restartPolicy: Never` would run twice, a
- * completed container would start again, and restart counts would reset to 0. Does no I/O.
+ * from the pod's status, which still lists them. Without these records, a pod with `restartPolicy: Never` would run
+ * twice, a completed container would start again, and restart counts would reset to 0. Does no I/O.
  */
 
 import type { ContainerStatus } from "../../kinds/core/pod/status.ts";

@@ -144,7 +144,7 @@ export class ContainerStarter {
     const supportsRecursiveReadOnly =
       handlers.find((one) => one.name === (runtimeHandler ?? ""))?.recursiveReadOnly ?? false;
     // The container must start with current ConfigMaps and Secrets, even after a restart, an init container or a slow
-    // pull. So they are reloaded below, unless they were just read.
+    // pull. These objects are therefore reloaded below, unless they were just read.
     const areSourcesFresh = readAtMs >= startedMs && clock.monotonicMs() - readAtMs < sourcesMaxAgeMs;
     // A hold is an annotation that blocks pods from starting on a volume while its data is being replaced or moved.
     if (!areSourcesFresh) await this.#directory.checkHolds(pod);

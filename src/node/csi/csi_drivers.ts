@@ -31,7 +31,7 @@ export interface CsiDriversOptions {
   readonly devices?:
     | { register(resource: string, socket: string, versions: readonly string[]): Promise<void> }
     | undefined;
-  /** Called at the end of each successful sync, when the Node is known to exist, to publish other volume state. */
+  /** Called after each successful sync. The Node exists by then, so the callback can update the Node's status. */
   afterSync(): Promise<void>;
 }
 

@@ -57,7 +57,7 @@ export class VolumeDataFiles {
     return volumes;
   }
 
-  /** Lists the volumes of all pods. In the result, `podDirectory` is the pod's directory. */
+  /** Lists the volumes of all pods. */
   async listAll(podsDirectory: string): Promise<{ readonly podDirectory: string; readonly data: VolumeData }[]> {
     const podDirectories = (await this.#files.list(podsDirectory)).map((uid) => `${podsDirectory}/${uid}`);
     const found = await Promise.all(

@@ -18,7 +18,7 @@ export interface DevicePlugin {
   readonly channel: GrpcChannel;
   readonly preStartRequired: boolean;
   readonly hasPreferences: boolean;
-  /** The last list that the plugin sent. */
+  /** The last device list that the plugin sent. */
   devices: readonly Device[];
   state: "registered" | "connected" | "disconnected";
   readonly abortController: AbortController;

@@ -60,8 +60,8 @@ export function sandboxBody(
     Image: pauseImage,
     // The pod's containers inherit this hostname.
     //
-    // With `NetworkDisabled`, Docker still creates the network namespace, and the kubelet configures it. Without it,
-    // Docker would start a helper process per namespace, which takes a third of a pod's start time.
+    // With `NetworkDisabled`, Docker still creates the network namespace, and the kubelet configures it. Without
+    // `NetworkDisabled`, Docker would start a helper process per namespace, which takes a third of a pod's start time.
     ...(config.network === "pod" ? { Hostname: config.hostname, NetworkDisabled: true } : {}),
     Labels: {
       ...config.labels,

@@ -29,8 +29,8 @@ export function sharedShimOf({ pod, hasStorage, limits }: Pick<SandboxConfig, "p
 }
 
 /**
- * Returns the shim's group name. It depends on containerd's commit, so that new containers do not join the shims of an
- * older containerd and keep them alive.
+ * Returns the shim's group name. The name includes a hash of the Git commit that containerd was built from. After a
+ * containerd upgrade, new containers therefore get new shims, and the old shims can exit.
  */
 export function shimGroup(clusterUid: string, containerdCommit: string, shim: string): string {
   return `wherry-${hashOf(`${clusterUid} ${containerdCommit}`).toString(16)}-${shim}`;

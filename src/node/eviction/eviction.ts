@@ -110,8 +110,8 @@ export class Eviction {
   }
 
   /**
-   * Measures the node. If a threshold is met, first frees what image builds use, so that a build causes no
-   * pressure condition or eviction unless its removal times out.
+   * Measures the node. If a threshold is met, first frees what image builds use, and measures again. A build therefore
+   * causes a pressure condition or an eviction only if freeing its resources times out.
    */
   async #observeAfterReclaimingBuilds(): Promise<Observations> {
     const { settings, clock, reclaimBuilds, log } = this.#options;

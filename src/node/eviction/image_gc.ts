@@ -56,7 +56,10 @@ export interface ImageGcOptions {
   readonly runtime: ContainerRuntime;
   readonly origins: ImageOrigins;
   readonly settings: ImageSettings;
-  /** The IDs, digests and names of the images that rollbacks need. If they are unknown, nothing is removed. */
+  /**
+   * The IDs, digests and names of the images that rollbacks need. Resolves to undefined if the list cannot be read, and
+   * no image is removed then.
+   */
   keptImages(): Promise<readonly string[] | undefined>;
   readonly clock: Clock;
   readonly log: Log;
@@ -99,7 +102,8 @@ export class ImageGc {
     const kept = new Set(references.flatMap((reference) => [reference, normalizedName(reference)]));
     const keptIds = new Set<string>();
     for (const image of await runtime.listImages()) {
-      // Docker knows no digest for an image that was copied from another node. Only Wherry's record of pulls has it.
+      // Docker knows no digest for an image that was copied from another node. Only Wherry's record of pulls has that
+      // digest.
       const recordedDigests = await Promise.all(
         image.tags.map(async (tag) => (await origins.policy(image, tag)).digest ?? tag),
       );

@@ -163,9 +163,9 @@ export class ImageVolumes {
   }
 
   /**
-   * Finds the volumes of each pod's newest container. Also adopts every container that mounts one of these volumes or
-   * an already recorded volume. Older containers matter too, because Docker removes an anonymous volume with the
-   * container that created it.
+   * Finds the volumes of each pod's newest container. Also adds every container that mounts one of these volumes, or an
+   * already recorded volume, to `#adoptedContainerIds`. Older containers matter too, because Docker removes an
+   * anonymous volume with the container that created it.
    */
   async #scan(pods: readonly Observed<Pod>[]): Promise<ExistingVolumes[]> {
     const { client, docker, nodeName } = this.#options;

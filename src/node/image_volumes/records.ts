@@ -54,8 +54,8 @@ export async function recordsOf(client: Client, service: ComposeService, node: s
     const record = imageVolumeOf(volume);
     if (record?.node !== node || !isSameService(record, service)) return [];
     const uid = volume.spec.claimRef?.uid;
-    // Without a UID, the volume is not bound yet. That happens after a restore, which creates both the volume and its
-    // claim.
+    // If `claimRef` has no UID, the volume is not bound yet. That happens after a restore, which creates both the
+    // volume and its claim.
     const hasClaim = uid
       ? claims.items.some(({ metadata }) => metadata.uid === uid && !metadata.deletionTimestamp)
       : !isFromDeletedNamespace(volume, namespace) ||

@@ -66,7 +66,7 @@ export class ImageExchange {
 
   /**
    * Fetches the image from another node. Returns undefined if no node served it. `onFailure` is called with the reason
-   * if a node had the image but it could not be used.
+   * if a node had the image, but that copy could not be used.
    */
   async fetch(
     image: string,

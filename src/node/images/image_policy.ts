@@ -9,6 +9,7 @@ import { normalizedName } from "./reference.ts";
 /** An image that Wherry pulled from a registry, either on this node or on the node that this node fetched it from. */
 export interface Pull {
   readonly id: string;
+  /** A digest of the image's layers and config. Unlike `id`, it is the same in all of Docker's image stores. */
   readonly content?: string | undefined;
   /**
    * The normalized image name. Absent if a later pull of that name returned a different image, or if an earlier Wherry

@@ -90,7 +90,10 @@ export class ImageOrigins {
     return (await this.#load()).pulls.findLast((pull) => pull.digest === digest)?.id;
   }
 
-  /** The digest under which the image was last pulled. The containerd store drops it when the image loses its tag. */
+  /**
+   * The digest under which the image was last pulled. The containerd store drops this digest when the image loses its
+   * tag.
+   */
   async digestOf(image: Pick<Pull, "id" | "content">): Promise<string | undefined> {
     return (await this.#load()).pulls.findLast((pull) => pull.digest !== undefined && isSameImage(pull, image))?.digest;
   }

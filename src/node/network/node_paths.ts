@@ -107,8 +107,8 @@ export function peersWithHandshake(output: string): Set<string> {
 
 /**
  * Builds the configuration for `wg syncconf`. `mayRoam` means that a node may be behind NAT. If this node may roam, it
- * sends keepalives. If a peer may roam and has completed a handshake (its public key is in `known`), its endpoint is
- * omitted, so that the kernel keeps the endpoint it learned from the peer's packets.
+ * sends keepalives. If a peer may roam and has completed a handshake (its public key is in `handshakenPeers`), its
+ * endpoint is omitted, so that the kernel keeps the endpoint it learned from the peer's packets.
  */
 export function wireguardConfig(
   privateKey: string,

@@ -17,8 +17,9 @@ const nodePorts = "30000-32767";
  * masqueraded, because a host's firewall may allow only node IPs.
  *
  * Neighbours identify this node by `nodeIp`, but the kernel would pick the link's primary address as the source. The
- * `to_neighbours` chain therefore SNATs two kinds of traffic for their pods to `nodeIp`: traffic from the host itself,
- * and traffic that is marked for masquerading (0x4000). It runs just before the proxy's own masquerade rule.
+ * `to_neighbours` chain therefore SNATs two kinds of traffic for the neighbours' pods to `nodeIp`: traffic from the
+ * host itself, and traffic that is marked for masquerading (0x4000). That chain runs just before the proxy's own
+ * masquerade rule.
  */
 export function natRules(
   { podCidr, clusterCidr }: NodeNetworkConfig,

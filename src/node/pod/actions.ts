@@ -284,8 +284,8 @@ function hasRunning({ containers }: PodObservation, sandboxId: string): boolean 
 }
 
 /**
- * Returns whether the pod has completed. It has once no main container will run again, or an init container has failed
- * permanently.
+ * Returns the pod's completion state. A pod has completed if no main container will run again, or an init container has
+ * failed permanently.
  */
 export function completionOf(pod: Observed<Pod>, observed: PodObservation): "running" | "succeeded" | "failed" {
   for (const container of pod.spec.initContainers ?? []) {

@@ -40,6 +40,7 @@ export interface AdmissionInput {
   readonly allocatable: Allocatable;
   /** Bytes by resource name. */
   readonly hugePages?: ReadonlyMap<string, number>;
+  /** The resources that device plugins provide. They are checked later, when the devices are assigned. */
   readonly pluginResources?: readonly string[];
   /** Names and patterns that `--allowed-unsafe-sysctls` adds. */
   readonly allowedSysctls: readonly string[];

@@ -136,8 +136,8 @@ export class PodDirectory {
       files.writeFile(`${podDirectory}/etc-hosts`, encoder.encode(hosts), 0o644),
       files.writeFile(`${podDirectory}/resolv.conf`, encoder.encode(resolver.text), 0o644),
       ...mountedVolumes(pod).map(async (volume) => {
-        // Skip image volumes. Each container sets up its own, because a failed pull must be reported in that
-        // container's status.
+        // Skip image volumes. They are set up separately for each container, because a failed pull must be reported in
+        // that container's status.
         if (volume.image !== undefined) return;
         const mounted = storage.handles(volume)
           ? await storage.setUp(pod, volume, podDirectory, this.#podContext.terminationSignal)

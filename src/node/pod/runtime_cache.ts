@@ -234,7 +234,7 @@ function groupByPod({ sandboxes, containers }: ListResult): Map<string, Entry> {
   return entries;
 }
 
-/** Whether both have the same sandboxes and containers in the same states, in any order. */
+/** Whether both observations have the same sandboxes and containers in the same states, in any order. */
 function isSame(one: PodObservation, other: PodObservation): boolean {
   return haveSameStates(one.sandboxes, other.sandboxes) && haveSameStates(one.containers, other.containers);
 }

@@ -22,14 +22,14 @@ const safeSysctls: ReadonlySet<string> = new Set([
 
 /**
  * The patterns of all namespaced sysctls. They are allowed for Compose services, because Docker allows them. This does
- * not weaken Pod Security. Its baseline level still rejects the unsafe ones, and where that level is not enforced, a
- * pod can be privileged anyway.
+ * not weaken Pod Security. The baseline level still rejects unsafe sysctls. Where that level is not enforced, a pod can
+ * be privileged anyway.
  */
 export const dockerSysctls = ["net.*", "kernel.shm*", "kernel.msg*", "kernel.sem", "fs.mqueue.*"];
 
 /**
- * Returns the error message for the first forbidden sysctl. `allowed` lists further names, in which a trailing "*"
- * matches a prefix.
+ * Returns the error message for the first forbidden sysctl. `allowedUnsafeSysctls` lists further names, in which a
+ * trailing "*" matches a prefix.
  */
 export function forbiddenSysctl(
   spec: DeepReadonly<PodSpec>,

@@ -158,7 +158,7 @@ export class PodWorker {
     if (grace !== undefined) this.#shortenGracePeriod(Number(grace));
     if (pod.metadata.deletionTimestamp) this.#podContext.cancelStart();
     const { generation, deletionTimestamp } = pod.metadata;
-    // A status change does not skip the back-off, because this worker may have written it.
+    // A status change does not skip the back-off, because this worker may have written that status itself.
     if (generation !== oldMetadata?.generation || deletionTimestamp !== oldMetadata?.deletionTimestamp)
       this.triggerImmediately();
     else this.trigger();

@@ -103,8 +103,8 @@ export class PodContext {
     this.#startQueueTicket = context.startQueue.newTicket();
     this.log = context.log.with({ pod: `${identity.namespace}/${identity.name}` });
     this.statusReporter = reporter ?? (pod && new PodStatusWriter(context.client, context.clock, this.log, pod));
-    // Restore `#replacedIds` after a kubelet restart. A container that is waiting and has a `lastState` still has to be
-    // restarted.
+    // Restore `#idsToRestart` after a kubelet restart. A container that is waiting and has a `lastState` still has to
+    // be restarted.
     for (const { state, lastState } of pod?.status.containerStatuses ?? [])
       if (state?.waiting && lastState?.terminated?.containerID)
         this.#idsToRestart.add(lastState.terminated.containerID.replace("docker://", ""));

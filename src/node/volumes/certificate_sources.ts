@@ -35,7 +35,7 @@ export class CertificateSources {
   #state: State | undefined;
   #savedText = "";
   #syncing: Promise<AllCertificateFiles> | undefined;
-  /** For each certificate, the reason of the last event about a late renewal. */
+  /** For each certificate, the `reason` field of the last warning event about its overdue renewal or expiry. */
   readonly #reportedReasons = new Map<string, string | undefined>();
 
   constructor(podContext: PodContext) {

@@ -79,7 +79,7 @@ export function localStorage(files: PodFiles): StoragePlugin {
       // Without mountOptions, containers mount the volume's path directly. A failed bind mount then does not block the
       // pod, and `refresh` reports it.
       if (kind !== "directory" || mountOptionsOf(request).length === 0) return pathOf(request);
-      // With mountOptions, containers must use the bind mount, because only it has those options.
+      // With mountOptions, containers must use the bind mount, because the options apply only to that mount.
       if (failure !== undefined) throw failure;
       return `${mountsDir(request.podDirectory)}/${request.name}`;
     },

@@ -47,7 +47,7 @@ export async function readPathHolds(client: Client, nodeName: string): Promise<P
     return [...parsePathHolds((await client.get(configMapKind, pathHoldsObject(nodeName))).data).values()];
   } catch (error) {
     // Servers from earlier releases respond with 403, because they do not let agents read the holds. Treating that as
-    // "no holds" is safe: an agent cannot commit a restore through such a server either.
+    // "no holds" is safe: an agent cannot complete a restore through such a server, so no data is being replaced.
     if (error instanceof StatusError && (error.code === 404 || error.code === 403)) return [];
     throw error;
   }

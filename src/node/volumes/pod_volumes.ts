@@ -243,7 +243,9 @@ function credentialFile(pod: Observed<Pod>, path: string, text: string, mode: nu
   };
 }
 
-/** The UID that all containers run as. Undefined if they differ, or if one takes its user from the image. */
+/**
+ * The UID that all containers run as. Undefined if their UIDs differ, or if a container takes its user from the image.
+ */
 function commonUserOf({ spec }: Observed<Pod>): number | undefined {
   const containers = [...(spec.initContainers ?? []), ...spec.containers];
   const users = containers.map(({ securityContext }) => securityContext?.runAsUser ?? spec.securityContext?.runAsUser);

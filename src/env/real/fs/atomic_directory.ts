@@ -46,7 +46,7 @@ export async function writeDirectory(
     try {
       await writeFiles(newDirectory, filesByPath.values(), group);
     } catch (error) {
-      // Otherwise each attempt on a full disk would leave a directory behind.
+      // Remove the partial directory, or else each attempt on a full disk would leave one behind.
       await rm(newDirectory, { recursive: true, force: true });
       throw error;
     }

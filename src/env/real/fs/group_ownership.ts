@@ -28,6 +28,6 @@ async function applyRecursively(path: string, group: number): Promise<void> {
   if (gid !== group) await lchown(path, stats.uid, group);
   const isLink = (mode & 0o170000) === 0o120000;
   const newMode = (mode & 0o7777) | (isDirectory ? directoryGroupBits : fileGroupBits);
-  // chown may have cleared the setuid and setgid bits.
+  // Always set the mode after a change of group, because chown may have cleared the setuid and setgid bits.
   if (!isLink && (gid !== group || newMode !== (mode & 0o7777))) await chmod(path, newMode);
 }

@@ -69,7 +69,7 @@ async function openOrCreate(entryPath: string, { mode, group }: NewDirectoryOpti
   // Another process may have replaced the new directory, so change permissions only through the descriptor.
   if (!(await created.stat()).isDirectory()) return created;
   if (group !== undefined) await chown(pathOfDescriptor(created), -1, group);
-  // The umask may have cleared some bits.
+  // Set the mode explicitly, because mkdir applies the umask.
   await chmod(pathOfDescriptor(created), mode);
   return created;
 }

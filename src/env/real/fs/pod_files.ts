@@ -46,7 +46,7 @@ export const realPodFiles = {
     const temporary = join(dirname(path), `.new.${process.pid}.${path.slice(path.lastIndexOf("/") + 1)}`);
     const write = async () => {
       await writeFile(temporary, content, { mode });
-      // The umask may have cleared some bits.
+      // Set the mode again, because creating the file applies the umask.
       await chmod(temporary, mode);
       if (group !== undefined) await chown(temporary, -1, group);
       await rename(temporary, path);

@@ -13,7 +13,7 @@ export const realVolumeDirectories = {
     const firstCreated = await mkdir(parent, { recursive: true, mode: 0o700 });
     try {
       await mkdir(path);
-      // The umask may have cleared some bits.
+      // Set the mode explicitly, because mkdir applies the umask.
       await chmod(path, 0o777);
     } catch (error) {
       if (codeOf(error) !== "EEXIST") throw error;
@@ -73,7 +73,7 @@ export const realVolumeDirectories = {
       !nearestMount.options.some((option) => option === "prjquota" || option === "pquota")
     )
       return false;
-    // The inode number serves as the project ID, because it is unique within the file system.
+    // The inode number serves as the quota's project ID, because it is unique within the file system.
     const { ino } = await stat(path, { bigint: true });
     const project = String(BigInt.asUintN(32, ino));
     await runCommand("chattr", ["+P", "-p", project, path]);

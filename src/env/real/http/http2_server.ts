@@ -42,8 +42,7 @@ const streamWindowBytes = 256 << 10;
 const connectionWindowBytes = 1 << 20;
 const noBytes = new Uint8Array();
 /**
- * Chunks of a request body are merged up to this size, because a smaller chunk uses more memory for its object than for
- * its data.
+ * Chunks of a request body are merged up to this size, because a smaller Uint8Array has more memory overhead than data.
  */
 const maxMergedChunkBytes = 256;
 

@@ -28,8 +28,8 @@ export function acceptWebSocket(
   accept: WebSocketAccept,
 ): Promise<void> {
   negotiatedProtocols.set(request, accept.protocol);
-  // ws cannot parse "SPDY/3.1+portforward.k8s.io" because of the slash. So the header is hidden from ws, and the
-  // "headers" listener above writes the negotiated subprotocol.
+  // The ws library cannot parse "SPDY/3.1+portforward.k8s.io" because of the slash. So the header is hidden from ws,
+  // and the "headers" listener above writes the negotiated subprotocol.
   delete request.headers["sec-websocket-protocol"];
   return new Promise((resolve, reject) => {
     socket.once("close", resolve);

@@ -41,8 +41,8 @@ export function blockingForwardChain(saved: string): "DOCKER-USER" | "FORWARD" |
   const foreignRules = saved
     .split("\n")
     .filter((line) => line.startsWith("-A FORWARD ") && !/--comment "?wherry/.test(line));
-  // Docker reserves DOCKER-USER for other software, and moves the jump to it to the front of FORWARD at every start.
-  // The chain may be missing: firewalld removes Docker's chains if it starts after Docker.
+  // Docker reserves DOCKER-USER for other software, and moves the rule that jumps to DOCKER-USER to the front of
+  // FORWARD at every start. The chain may be missing: firewalld removes Docker's chains if it starts after Docker.
   if (foreignRules[0] === "-A FORWARD -j DOCKER-USER") return "DOCKER-USER";
   return foreignRules.length > 0 || /^:FORWARD DROP/m.test(saved) ? "FORWARD" : undefined;
 }

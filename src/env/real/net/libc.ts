@@ -22,7 +22,7 @@ export interface Libc {
   setxattr(path: Uint8Array, name: Uint8Array, value: Uint8Array, length: number, flags: number): number;
 }
 
-/** Parameter types: "p" is a pointer, "n" is a size_t and "i" is an int. */
+/** Each function's parameter types, one letter per parameter: "p" is a pointer, "n" is a size_t and "i" is an int. */
 const signatures: Readonly<Record<keyof Libc, string>> = {
   socket: "iii",
   setsockopt: "iiipi",
@@ -33,6 +33,7 @@ const signatures: Readonly<Record<keyof Libc, string>> = {
   getxattr: "pppn",
   setxattr: "pppni",
 };
+/** The file names of glibc and musl, in the order in which they are tried. */
 export const libcNames = ["libc.so.6", "libc.musl-x86_64.so.1", "libc.musl-aarch64.so.1"];
 
 interface DenoFfi {

@@ -33,8 +33,8 @@ export function encodeEcho(id: number, sequence: number, bytes: number): Uint8Ar
 }
 
 /**
- * Parses the reply to this echo, or an ICMP Fragmentation Needed error with the next hop's MTU. Returns undefined for
- * any other packet.
+ * Parses the reply to the echo request with this `id` and `sequence`, or an ICMP Fragmentation Needed error with the
+ * next hop's MTU. Returns undefined for any other packet.
  */
 export function parseEchoReply(
   packet: Uint8Array,

@@ -143,7 +143,7 @@ export class PeerConnection {
     this.#probeToken = this.#ping();
   }
 
-  /** Closes gracefully: queued data gets one second to be sent. Only `closed` is reported afterwards. */
+  /** Closes gracefully: queued data gets one second to be sent. Only `onSocketClosed` is called afterwards. */
   end(reason: string): void {
     if (this.#state === "over") return;
     this.#enqueue(messageTypes.bye, Buffer.from(reason));

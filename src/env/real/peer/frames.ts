@@ -31,6 +31,7 @@ export interface Hello {
   readonly clusterId: bigint | undefined;
   /** 16 random bytes in base64 that identify the peer's process. They change when it restarts. */
   readonly instance: string;
+  /** The sender's Wherry version. */
   readonly build: string;
 }
 

@@ -328,9 +328,9 @@ class RealPeerNetwork implements PeerNetwork, ConnectionOwner {
         const build = hello?.build === "" ? undefined : hello?.build;
         this.#effects.log.info("peer connected", { peer: this.#nameOf(key), address, build });
         this.#loggedRejections.delete(key);
-        // Of two peers, the one with the lower key chooses the connection. If that is a clone, it sees each attempt
-        // succeed before the peer's rejection arrives. So do not reset the dial back-off if this process was just
-        // rejected as a clone.
+        // Of two peers, the one with the lower key chooses the connection. If the choosing process is a clone, each of
+        // its attempts appears to succeed until the other peer's rejection arrives. So do not reset the dial back-off
+        // if this process was just rejected as a clone.
         if (!this.#wasRejectedAsClone(key)) this.#dialers.get(key)?.recordSuccess();
         this.#handler.connected?.(key);
       },

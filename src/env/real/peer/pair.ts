@@ -2,7 +2,7 @@
 
 import { alreadyConnected } from "../../peer_link.ts";
 
-/** The part of a connection that a pair uses. */
+/** A connection that may be chosen to carry the data. */
 export interface Candidate {
   /**
    * Identifies the peer's process. It differs after a restart, and for a clone (a second process with the same key).

@@ -10,7 +10,7 @@ import { Version } from "../responses.ts";
  * daemon's own API version is used.
  *
  * Version 1.53 or later is preferred, because its image inspection reports whether an image was pulled or built. A
- * digest does not prove a pull: the containerd image store (the default in Docker 29) gives every image one.
+ * digest does not prove a pull: the containerd image store (the default in Docker 29) gives every image a digest.
  */
 const newestApiMinor = 54;
 /** The minor number of the oldest supported API version, which is that of Docker 20.10. */

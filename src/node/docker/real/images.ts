@@ -22,7 +22,7 @@ const loadTimeoutMs = 3_600_000;
 
 export class DockerImages {
   readonly #connection: DockerConnection;
-  /** Cached results of `sources`, by image ID. */
+  /** The repositories that each image was pulled from, by image ID. */
   readonly #sources = new Map<string, Promise<readonly string[]>>();
 
   constructor(connection: DockerConnection) {

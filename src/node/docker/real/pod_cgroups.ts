@@ -1,7 +1,7 @@
 /**
- * Manages pod-level cgroups. A pod gets its own cgroup if it has pod-level limits, if volume fencing must be able to
- * freeze the pod, or if the node reserves resources for the system. Docker creates the pod's cgroup as the parent of
- * the containers' cgroups, but does not set limits on it.
+ * Manages pod-level cgroups. A pod gets its own cgroup if it has pod-level limits, if it must be frozen when the node
+ * loses its lease on a volume (fencing), or if the node reserves resources for the system. Docker creates the pod's
+ * cgroup as the parent of the containers' cgroups, but does not set limits on it.
  */
 import { execFile } from "node:child_process";
 import { existsSync } from "node:fs";

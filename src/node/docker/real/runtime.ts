@@ -76,7 +76,7 @@ class DockerRuntime implements ContainerRuntime {
   #imageStoreSwitchMessage: string | undefined;
   #cachedHostRestrictions: HostRestrictions | undefined;
   #cachedCgroupDriver: RuntimeVersion["cgroupDriver"] | undefined;
-  /** containerd's commit ID, as Docker last reported it. */
+  /** The Git commit that containerd was built from, as Docker last reported it. Shim group names depend on it. */
   #containerdCommit: string | undefined;
   #reservationsApplied: Promise<boolean> | undefined;
   readonly #namespacesBySandboxId = new Map<string, SandboxNamespaces>();
@@ -407,8 +407,8 @@ class DockerRuntime implements ContainerRuntime {
     try {
       await this.#connection.request("POST", `/containers/${containerId}/start`, { timeoutMs: slowRequestMs });
     } catch (error) {
-      // The start may have failed because containerd was upgraded and cannot use the old shims. Clear the cached commit
-      // ID, so that it is read again.
+      // The start may have failed because containerd was upgraded and cannot use the old shims. Clear the cached
+      // containerd version, so that the next container gets a new shim group.
       if (statusOf(error) !== undefined) this.#containerdCommit = undefined;
       if (statusOf(error) === 404 && /no such container/i.test(describeError(error)))
         throw dockerError(`start the container ${containerId}`, error);

@@ -71,8 +71,8 @@ export async function setOpenIpv6Ports(ports: readonly number[]): Promise<boolea
 }
 
 /**
- * Reads the ports that `admitIpv6` has opened from the output of `nft list table inet firewalld`, which is cheaper than
- * running firewall-cmd.
+ * Reads the ports that `setOpenIpv6Ports` has opened from the output of `nft list table inet firewalld`, which is
+ * cheaper than running firewall-cmd.
  */
 export function parseOpenIpv6Ports(listing: string): number[] {
   // Rich rules with a negative priority are in these chains.

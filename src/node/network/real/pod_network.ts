@@ -35,7 +35,7 @@ import { loadOrCreatePrivateKey, publicKeyOf } from "./wireguard_key.ts";
  */
 const lastResortMetric = 4_000_000_000;
 
-/** The firewall rules are checked once in this many calls of `restore`, as well as after every change notification. */
+/** The firewall rules are checked on every Nth call of `restore`, as well as after every change notification. */
 const ruleCheckRounds = 12;
 /** Legacy iptables tables have no change notifications, so they are checked on every Nth call of `restore`. */
 const legacyCheckRounds = 3;
