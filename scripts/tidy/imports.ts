@@ -37,7 +37,7 @@ const mayImport: Readonly<Record<string, readonly string[]>> = {
   deploy: ["client", "builds", "compose", "diagnosis", "kinds", "env"],
   sources: ["builds", "client", "compose", "deploy", "diagnosis", "kinds", "env"],
   upgrade: ["client", "installation", "kinds", "env"],
-  volumes: ["backup", "client", "control", "inventory", "node", "rpc", "kinds", "env"],
+  volumes: ["backup", "client", "control", "deploy", "inventory", "node", "rpc", "kinds", "env"],
   cli: [
     "client",
     "kinds",

@@ -11,9 +11,11 @@ import type { CheckedPlan } from "./dry_run.ts";
 import { type ExecuteOptions, execute } from "./execute/execute.ts";
 import { withLock } from "./execute/lock.ts";
 import { isCompleted, isPublished, reportHostAndPortConflicts, reportOutcomes } from "./execute/outcome.ts";
+import { awaitReplacement } from "./execute/rollout.ts";
 import { storeValues } from "./generated_values.ts";
 import { keyOf, type Manifest, refOf } from "./manifest.ts";
 import { createObject, deleteObject } from "./objects.ts";
+import { startsFirst } from "./plan/rolling_updates.ts";
 import { checkBundle, type Preview, type PreviewOptions } from "./preview.ts";
 import { type DeploymentRecord, recordLabel } from "./record/record.ts";
 import { isWorkload } from "./record/workloads.ts";
@@ -24,6 +26,8 @@ export interface ApplyBundleOptions extends PreviewOptions, Omit<ExecuteOptions,
    * If set, the deploy is recorded as a release with this origin. A set of manifests without a name has no releases.
    */
   readonly release?: ReleaseOrigin | undefined;
+  /** Whether to wait for the old pods of a Compose service to stop, if its new pods start first. */
+  readonly awaitsReplacement?: boolean | undefined;
   /**
    * Called after the first checks have passed, before anything is written. The `mustRecreate` option is evaluated again
    * afterwards.
@@ -131,6 +135,10 @@ async function checkAndExecute(
       isProject && reportServices(context, checked),
       reportHostAndPortConflicts(context, exposedObjects, (one) => changed.includes(keyOf(refOf(one)))),
     ]);
+    if (isProject && options.awaitsReplacement && errors.length === 0)
+      await Promise.all(
+        [...lastManifestByKey.values()].filter(startsFirst).map((one) => awaitReplacement(context, one)),
+      );
   }
   return { isOk: errors.length === 0, errors, preview, record };
 }

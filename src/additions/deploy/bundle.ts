@@ -38,8 +38,9 @@ export interface Bundle {
   readonly generated?: Readonly<Record<string, string>> | undefined;
   /**
    * If true, the new pod of a stateless Compose service starts before the old pod stops (see plan/rolling_updates.ts).
+   * A new project keeps this setting for later deploys. "ifNew" does not change an existing project.
    */
-  readonly overlapsVersions?: boolean | undefined;
+  readonly overlapsVersions?: boolean | "ifNew" | undefined;
   /** What manages the deployment, such as a Git source (default: a user who applies it by hand). */
   readonly owner?: Owner | undefined;
   /**

@@ -109,6 +109,7 @@ export async function applyProject(
   const mustRecreate = (manifest: Manifest) => outdatedWorkloads.has(manifest.name) || isRebuilt(builtImages, manifest);
   const result = await withHazardHints(
     applyBundle({ ...context, report }, bundle, {
+      awaitsReplacement: true,
       only: isSelected,
       allow,
       onPreviewed,

@@ -211,6 +211,7 @@ export async function applyDeployment(
     await releaseHeldPorts(cli, bundle.manifests.filter(only));
   };
   const applying = applyBundle({ ...context, report, signal }, bundle, {
+    awaitsReplacement: true,
     only,
     allow,
     awaited,

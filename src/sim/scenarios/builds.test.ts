@@ -1,5 +1,6 @@
 import { expect } from "bun:test";
-import { checkout, type Shop, scenario } from "./shop.test_support.ts";
+import { backupDirectory } from "../devices/host_disk.ts";
+import { checkout, composeFile, type Shop, scenario, service } from "./shop.test_support.ts";
 
 async function build(shop: Shop, step: string, page = "one") {
   const Dockerfile = `FROM scratch\n${step}\nCOPY page /\nENV PROJECT=shop SERVICE=web LEVEL=built`;
@@ -33,4 +34,22 @@ scenario("a build that fails, or whose client is killed, leaves no builder and n
     expect(cluster.node.builder.hasBuilder, step).toBe(false);
   }
   expect(cluster.node.engine.images()).toEqual([]);
+});
+
+scenario("a restore brings back the built images of earlier releases", async (shop, cluster) => {
+  const { engine, backups } = cluster.node;
+  const images: string[] = [];
+  for (const page of ["one", "two"]) {
+    images.push((await build(shop, "", page)).stdout.trim());
+    await shop.deploy(composeFile(service("web", { image: images.at(-1) })));
+  }
+  await shop.must(`backup now --to ${backupDirectory} --volumes`);
+  await shop.must("delete namespace shop");
+  await cluster.sleep(5000);
+  expect(images.map((image) => engine.removeImage(image))).toEqual([true, true]);
+  const archive = (await backups.disk.list(backupDirectory)).find((name) => /\.tar\b/.test(name));
+  await shop.must(`restore ${backupDirectory}/${archive} -n shop`);
+  await shop.must("create rolebinding edit -n shop --clusterrole edit --user editor");
+  await shop.must("rollback shop --as editor");
+  expect((await cluster.containers("shop")).map(({ image }) => image)).toEqual(images.slice(0, 1));
 });

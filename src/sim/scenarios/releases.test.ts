@@ -209,19 +209,74 @@ scenario("releases do not use up a quota of Secrets", async (shop) => {
   expect(await shop.levels()).toEqual({ web: "5" });
 });
 
-scenario("a rollback names the pods that a restored ConfigMap does not restart", async (shop) => {
-  const deploy = (value: string, level: string) => {
-    const web = JSON.parse(deployment(level));
-    web.spec.template.spec.containers[0].envFrom = [{ configMapRef: { name: "web" } }];
-    const config = { ...JSON.parse(configMap("web")), data: { value } };
-    const files = { "web.yaml": JSON.stringify(web), "config.yaml": JSON.stringify(config) };
-    return shop.deploy(files, { name: "shop", namespace: "shop" });
-  };
-  await deploy("a", "1");
-  await deploy("b", "1");
-  await deploy("c", "2");
-  expect(await shop.must("rollback shop")).not.toContain("rollout restart");
-  expect(await shop.must("rollback shop")).toContain("wherry rollout restart deployment/web -n shop");
+scenario(
+  "a rollback restarts the pods whose values in a ConfigMap it changes, with their image",
+  async (shop, cluster) => {
+    const deploy = (data: object) => {
+      const web = JSON.parse(deployment(""));
+      web.spec.template.spec.containers[0].env[2] = {
+        name: "LEVEL",
+        valueFrom: { configMapKeyRef: { name: "web", key: "level" } },
+      };
+      const files = {
+        "a.yaml": JSON.stringify(web),
+        "b.yaml": JSON.stringify({ ...JSON.parse(configMap("web")), data }),
+      };
+      return shop.deploy(files, { name: "shop", namespace: "shop" });
+    };
+    await deploy({ level: "1" });
+    await cluster.sleep(15_000);
+    await deploy({ level: "2" });
+    await deploy({ level: "2", unused: "3" });
+    await shop.must("rollout restart deployment/web -n shop");
+    expect(await shop.levels()).toEqual({ web: "2" });
+    const [ids, imageId] = [await shop.containerIds(), cluster.node.engine.image(image)?.id];
+    await shop.must("rollback shop");
+    expect(await shop.containerIds()).toEqual(ids);
+    cluster.node.engine.moveTag(image);
+    await shop.must("rollback shop");
+    expect(await shop.levels()).toEqual({ web: "1" });
+    expect((await cluster.containers("shop")).map((one) => cluster.node.engine.image(one.image)?.id)).toEqual([
+      imageId,
+    ]);
+  },
+);
+
+scenario("a release whose pods crash is failed until they recover, and is no default target", async (shop, cluster) => {
+  const crashing = (level: string) => composeFile(withLevel("web", level, { command: "sim exit 1" }));
+  await up(shop, composeFile(withLevel("web", "1")));
+  await shop.deploy(crashing("2"));
+  await cluster.sleep(70_000);
+  expect(await shop.must("releases shop 2")).toMatch(/Outcome: +failed\nFailure: +Deployment web/);
+  // The same files again, which are replaced before the leader has checked them.
+  await up(shop, crashing("2"));
+  await up(shop, composeFile(withLevel("web", "4")));
+  expect(await shop.outcomes()).toEqual(["4 deployed", "3 failed", "2 failed", "1 deployed"]);
+  expect(await shop.must("rollback shop 2 --dry-run")).toContain("release 2 failed when it ran");
+  await shop.must("rollback shop");
+  expect(await shop.levels()).toEqual({ web: "1" });
+
+  const pending = deployment("1", "late").replace('"image"', '"envFrom":[{"configMapRef":{"name":"web"}}],"image"');
+  await shop.deploy({ "web.yaml": pending }, { name: "late", namespace: "late" });
+  await cluster.sleep(70_000);
+  expect(await shop.must("releases late")).toMatch(/^1 +failed/m);
+  await shop.must("create configmap web -n late");
+  await cluster.sleep(70_000);
+  expect(await shop.must("releases late")).toMatch(/^1 +deployed/m);
+});
+
+scenario("the console starts the new pod first only in a project that it has created", async (shop) => {
+  const files = (level: string) => composeFile(withLevel("web", level, { ports: ["8080:80"] }));
+  const strategy = () => shop.must("get deployment web -n shop -o jsonpath={.spec.strategy.type}");
+  await up(shop, files("1"));
+  await shop.deploy(files("2"));
+  expect(await strategy()).toBe("Recreate");
+  await shop.must("compose down");
+  await shop.deploy(files("1"));
+  await up(shop, files("2"));
+  expect([await strategy(), await shop.levels()]).toEqual(["RollingUpdate", { web: "2" }]);
+  await shop.must("rollback shop");
+  expect(await strategy()).toBe("RollingUpdate");
 });
 
 for (const command of ["down", "stop"])

@@ -235,6 +235,14 @@ export async function reportOutcomes(context: DeployContext, manifests: readonly
   return outcomes.every((outcome) => typeof outcome === "string");
 }
 
+/** Whether a container of the workload's current version has exited. */
+export async function hasExitedContainer(context: DeployContext, manifest: Workload): Promise<boolean> {
+  const pods = await currentPods(context, manifest);
+  if (typeof pods === "string" || "problem" in pods) return false;
+  const statuses = pods.flatMap(({ status }) => status.containerStatuses ?? []);
+  return statuses.some(({ state, lastState }) => state?.terminated ?? lastState?.terminated);
+}
+
 /** Whether the workload has run and exited with 0, so that applying it unchanged starts nothing. */
 export async function isCompleted(context: DeployContext, manifest: Workload): Promise<boolean> {
   const pods = await currentPods(context, manifest);

@@ -1,16 +1,18 @@
 /**
- * Delays publishing a new port or route until a service is fully rolled out, because its previous version may lack a
- * protection such as authentication.
+ * Waits until a service is fully rolled out. A new port or route is published only then, because the previous version
+ * may lack a protection such as authentication.
  */
-import type { AnyObject } from "../../../client/rest/object.ts";
+import { resourcePath } from "../../../client/rest/api_connection.ts";
+import { type AnyObject, findObject } from "../../../client/rest/object.ts";
 import { fieldOf } from "../../../lib/record.ts";
 import type { DeployContext } from "../context.ts";
 import { type CheckedPlan, liveObject } from "../dry_run.ts";
 import { keyOf, type Manifest, refOf } from "../manifest.ts";
 import { waitForObject } from "../wait.ts";
-import { awaitOutcome, workloadOutcome } from "./outcome.ts";
+import { awaitOutcome, hasExitedContainer, workloadOutcome } from "./outcome.ts";
 
 const [progressMessageDelayMs, timeoutMs] = [5000, 5 * 60_000];
+const replacementTimeoutMs = 30_000;
 
 /**
  * Whether all pods have the current version. Terminating pods do not count, because they get no new connections. A Job
@@ -55,4 +57,18 @@ export async function waitForRollout(context: DeployContext, workload: Manifest)
   throw new Error(
     `it was not applied, because it would publish the previous version of ${name}. For details, run: wherry why ${name} -n ${namespace}`,
   );
+}
+
+/** Waits briefly until a rolling update has stopped the old pods, and reports a note if it has not. */
+export async function awaitReplacement(context: DeployContext, workload: Manifest): Promise<void> {
+  const { kind, namespace, name } = workload;
+  const check = async () => {
+    if (hasOnlyCurrentPods(await findObject(context.api, resourcePath(kind, namespace, name)))) return "ok";
+    return (await hasExitedContainer(context, workload)) ? { problem: "has exited" } : "pending";
+  };
+  const outcome = await awaitOutcome(context, check, context.clock.monotonicMs() + replacementTimeoutMs);
+  if (outcome === "ok") return;
+  const cause = outcome === "pending" ? "is not ready yet" : outcome.problem;
+  const text = `${name} still runs its previous version, because the new one ${cause}. For details, run: wherry why ${name} -n ${namespace}`;
+  await context.report({ type: "note", text });
 }

@@ -10,6 +10,7 @@ import { type Comparison, deploymentIdOf, isDeclared } from "./comparison.ts";
 import { displacedDeployment } from "./hazards/owner.ts";
 import { isSameIdentity } from "./keep_data.ts";
 import type { LiveObject } from "./plan.ts";
+import { isOverlappingProject } from "./rolling_updates.ts";
 
 const sortedByKey = <T>(items: readonly T[], key: (item: T) => string): T[] =>
   items.toSorted((a, b) => (key(a) < key(b) ? -1 : 1));
@@ -27,6 +28,7 @@ export function nextRecord(
     version: 1,
     id,
     owner: bundle.owner ?? { type: "user" },
+    ...(isOverlappingProject(comparison.observed, bundle) && { overlapsVersions: true }),
     objects: sortedByKey(objectsAfter(comparison, orphans, deleted), keyOf),
     services: sortedByKey(services, serviceKey),
     data: sortedByKey(dataAfter(comparison, services), ({ backing }) => (backing.type === "claim" ? backing.name : "")),

@@ -5,6 +5,7 @@
 import type { AnyObject } from "../../../client/rest/object.ts";
 import { equalJson } from "../../../lib/json/fields.ts";
 import { fieldOf, isRecord } from "../../../lib/record.ts";
+import { builtImagePrefix } from "../../builds/image_name.ts";
 import type { Bundle } from "../bundle.ts";
 import type { Manifest } from "../manifest.ts";
 import { lastApplied } from "../patch/last_applied.ts";
@@ -37,16 +38,27 @@ export function withRollingUpdates(observed: Observed, bundle: Bundle): Bundle {
   return { ...bundle, manifests };
 }
 
+/** Whether the project's stateless services overlap by default, whichever command deploys it. */
+export function isOverlappingProject({ record }: Observed, { project, owner, overlapsVersions }: Bundle): boolean {
+  if (project === undefined || owner?.type === "source") return false;
+  const isNew = record === undefined || record.objects.length + record.services.length === 0;
+  return record?.overlapsVersions === true || (isNew && Boolean(overlapsVersions));
+}
+
 /** Whether the old and the new pod may run at the same time. */
-function mayOverlap({ objects }: Observed, bundle: Bundle, manifest: Manifest, live: AnyObject | undefined): boolean {
+function mayOverlap(observed: Observed, bundle: Bundle, manifest: Manifest, live: AnyObject | undefined): boolean {
   const { name, namespace, object } = manifest;
   const order = bundle.services.find((service) => service.name === name)?.updateOrder;
+  if (bundle.services.some(({ workload, imageVolumes }) => workload === name && imageVolumes?.length)) return false;
+  const runsBuiltImage = containersOf(object).some(({ image }) => image?.startsWith(builtImagePrefix));
+  const isWanted = runsBuiltImage || bundle.overlapsVersions === true || isOverlappingProject(observed, bundle);
   // A service without ports may be a worker that must not run twice.
-  const overlapsByDefault =
-    order === undefined && bundle.overlapsVersions === true && targetPorts(bundle, object).length > 0;
+  const overlapsByDefault = order === undefined && isWanted && targetPorts(bundle, object).length > 0;
   if (order !== "start-first" && !overlapsByDefault) return false;
   // Nodes create a PVC for each VOLUME path of an image. The manifest does not list these PVCs.
-  const hasImplicitClaim = imageVolumeClaims(objects, namespace, bundle.project).some((one) => one.workload === name);
+  const hasImplicitClaim = imageVolumeClaims(observed.objects, namespace, bundle.project).some(
+    (one) => one.workload === name,
+  );
   return !hasImplicitClaim && isStateless(object) && (live === undefined || isStateless(live));
 }
 
@@ -91,3 +103,6 @@ function withRollingUpdate(manifest: Manifest, bundle: Bundle): Manifest {
   const { strategy: _, ...spec } = object.spec;
   return { ...manifest, object: { ...object, spec: { ...spec, minReadySeconds } } };
 }
+
+/** Whether `withRollingUpdates` has rewritten the Compose service. */
+export const startsFirst = ({ object }: Manifest): boolean => fieldOf(object, "spec", "minReadySeconds") !== undefined;

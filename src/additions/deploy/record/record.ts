@@ -99,6 +99,8 @@ export const DeploymentRecord = z.object({
    * True if the Git source that last applied this deployment was removed. Another source may take the deployment over.
    */
   isReleased: z.optional(z.boolean()),
+  /** True if a user first deployed the project with `Bundle.overlapsVersions`. */
+  overlapsVersions: z.optional(z.boolean()),
   objects: z.array(RecordedObject),
   /** The services. A removed service stays in this list as long as its data exists. */
   services: z.array(RecordedService),

@@ -1,6 +1,7 @@
 /** Pins the workloads of a stored release to the exact images that they ran, because the tags may have moved since. */
 import { equalJson } from "../../../lib/json/fields.ts";
 import { fieldOf } from "../../../lib/record.ts";
+import { builtImagePrefix } from "../../builds/image_name.ts";
 import { DeployError } from "../context.ts";
 import { findLastRunImage, type InspectImage } from "../execute/pinned_images.ts";
 import { type Manifest, refOf } from "../manifest.ts";
@@ -17,7 +18,10 @@ export interface PinnedManifest {
   readonly notes: readonly string[];
 }
 
-/** `objects` are the live workloads and pods. Throws DeployError if a node no longer has an image. */
+/**
+ * `objects` are the live workloads and pods, or empty if the pods restart in any case. Throws DeployError if a node no
+ * longer has an image.
+ */
 export async function withReleaseImages(
   manifest: Manifest,
   release: Release,
@@ -32,7 +36,8 @@ export async function withReleaseImages(
   const notes: string[] = [];
   let preferredNode: string | undefined;
   for (const { name = "", image = "", imagePullPolicy } of containersOf(manifest.object)) {
-    if (image.includes("@")) continue;
+    // A built image's name is immutable. Unlike its ID, the name also works on other nodes and after a restore.
+    if (image.includes("@") || image.startsWith(builtImagePrefix)) continue;
     const { id, node } = entries.find(({ container }) => container === name) ?? {};
     if (id === undefined || node === undefined) {
       notes.push(`${name} gets the current ${image}, because release ${release.number} did not record its image`);

@@ -100,12 +100,13 @@ export function keptReleases(releases: readonly Release[]): Release[] {
   return releases.filter((release) => kept.includes(release));
 }
 
+/** The images of the running release, and of the releases that are kept restorable. */
+export const neededImages = (releases: readonly Release[]): ReleaseImage[] =>
+  [...appliedReleases(releases).slice(0, 1), ...newestDeployed(releases)].flatMap((release) => release.images);
+
 /** The images that must not be garbage-collected, by ID. An image whose ID is not known yet is listed by its name. */
 export function keptImages(releases: readonly Release[]): string[] {
-  const images = [...appliedReleases(releases).slice(0, 1), ...newestDeployed(releases)].flatMap(
-    (release) => release.images,
-  );
-  return [...new Set(images.map(({ id, image }) => id ?? image))];
+  return [...new Set(neededImages(releases).map(({ id, image }) => id ?? image))];
 }
 
 /**

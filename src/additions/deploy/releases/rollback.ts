@@ -10,18 +10,19 @@ import { type InspectImage, inspectThroughApi } from "../execute/pinned_images.t
 import { missingRight } from "../failure_text.ts";
 import { keyOf, type Manifest, refOf } from "../manifest.ts";
 import type { LiveObject, PlanOptions } from "../plan/plan.ts";
-import { belongsToAny, podTemplateOf, uses } from "../plan/usage.ts";
+import { belongsToAny, podTemplateOf } from "../plan/usage.ts";
 import type { Preview } from "../preview.ts";
 import type { DeploymentId, Owner } from "../record/record.ts";
 import { findIn, isKind, isTopWorkload } from "../record/workloads.ts";
 import { parseRequest } from "../route/request.ts";
 import { saveFiles } from "../route/saved_files.ts";
+import { isConfig, replacesPods, workloadsWithChangedConfig } from "./changed_config.ts";
 import { type ReleaseContent, readContent } from "./content.ts";
 import { withReleaseImages } from "./images.ts";
 import { readReleases } from "./ledger.ts";
 import { isOneShotStep, listWorkloads } from "./pods.ts";
 import { currentUser, type ReleaseOrigin } from "./recorder.ts";
-import { previousRelease, type Release } from "./release.ts";
+import { appliedReleases, previousRelease, type Release } from "./release.ts";
 import { isInScope, titleOfObject } from "./scope.ts";
 import { deleteStuckPods } from "./stuck_pods.ts";
 
@@ -35,7 +36,7 @@ export interface RollbackRequest {
   readonly runsJobs?: boolean | undefined;
   /** Whether to use the images that the tags point to now, instead of the images that the release ran. */
   readonly usesTags?: boolean | undefined;
-  /** Selects the workloads that get the images that the release ran (default: all). */
+  /** Selects the workloads that may restart, with the images that the release ran (default: all). */
   readonly pins?: ((manifest: Manifest) => boolean) | undefined;
 }
 
@@ -45,7 +46,11 @@ export interface Rollback {
   readonly content: ReleaseContent;
   readonly bundle: Bundle;
   /** Must be passed to the planner together with `bundle`. */
-  readonly options: { readonly only: (manifest: Manifest) => boolean; readonly scope: PlanOptions["scope"] };
+  readonly options: {
+    readonly only: (manifest: Manifest) => boolean;
+    readonly mustRecreate: (manifest: Manifest) => boolean;
+    readonly scope: PlanOptions["scope"];
+  };
 }
 
 /** Prepares a rollback without changing anything. Throws DeployError if the release cannot be restored. */
@@ -57,11 +62,15 @@ export async function prepareRollback(
   const { api } = context;
   const { id, owner } = request;
   const { namespace, name, type } = id;
-  const release = chooseRelease(await readReleases(api, id), request);
+  const releases = await readReleases(api, id);
+  const release = chooseRelease(releases, request);
   const content = await readRestorable(context, id, release);
   const objects = content.objects.map((object) => ({ source: `release ${release.number}`, object }));
   const project = type === "compose" ? name : undefined;
-  const { services, declared, overlapsVersions } = content;
+  const { services, declared } = content;
+  // If the running release replaced its services without a pause, so does the rollback.
+  const [current = release] = appliedReleases(releases);
+  const overlapsVersions = content.overlapsVersions ?? (await readContent(api, id, current.number))?.overlapsVersions;
   const read = { objects, project, services, declared, notes: [], variables: [], missingFiles: [] };
   const storedBundle = await resolveBundle(api, read, namespace);
   const live = await listWorkloads(api, namespace);
@@ -69,12 +78,21 @@ export async function prepareRollback(
   const skippedJobs = request.runsJobs ? [] : storedBundle.manifests.filter((one) => isOneShotStep(one, release));
   const notes = skippedNotes(skippedJobs, content);
   if (release.failure !== undefined) notes.push(`release ${release.number} failed when it ran: ${release.failure}`);
+  // A Compose service's template changes with its variables and files, so only manifests need a restart.
+  const configs = project === undefined ? storedBundle.manifests.filter(isConfig) : [];
+  await live.get(configs);
+  const outdated = configs.length === 0 ? [] : workloadsWithChangedConfig(storedBundle.manifests, live.objects);
+  const restarted = outdated.filter((one) => replacesPods(one) && request.pins?.(one) !== false);
+  notes.push(...outdated.filter((one) => !restarted.includes(one)).map(restartNote));
+  const mustRecreate = (manifest: Manifest) => restarted.some((one) => keyOf(refOf(one)) === keyOf(refOf(manifest)));
+  // Apply the workloads last, so that new pods get the restored values.
+  const rank = (one: Manifest) => Number(configs.length > 0 && isTopWorkload(one));
   const manifests: Manifest[] = [];
-  for (const manifest of storedBundle.manifests) {
+  for (const manifest of storedBundle.manifests.toSorted((a, b) => rank(a) - rank(b))) {
     const shouldPinImages = isTopWorkload(manifest) && !skippedJobs.includes(manifest) && !request.usesTags;
     const pinned =
       shouldPinImages && request.pins?.(manifest) !== false
-        ? await withReleaseImages(manifest, release, live.objects, inspect)
+        ? await withReleaseImages(manifest, release, mustRecreate(manifest) ? [] : live.objects, inspect)
         : undefined;
     manifests.push(pinned?.manifest ?? withCurrentClaimSize(manifest, live.objects));
     notes.push(...(pinned?.notes ?? []));
@@ -99,7 +117,7 @@ export async function prepareRollback(
     release,
     content,
     bundle,
-    options: { only: shouldRestore, scope: (target) => isInScope(namespace, refOf(target)) },
+    options: { only: shouldRestore, mustRecreate, scope: (target) => isInScope(namespace, refOf(target)) },
   };
 }
 
@@ -125,28 +143,11 @@ export async function applyRollback(
     release: { ...origin, user, commit, restores, request, omitted },
   });
   await deleteStuckPods(context, bundle.manifests);
-  for (const text of restartNotes(bundle, result.preview)) await context.report({ type: "note", text });
   return result;
 }
 
-/**
- * Names the workloads whose pods keep newer values. As in Kubernetes, a changed ConfigMap or Secret in manifests does
- * not restart pods.
- */
-function restartNotes({ manifests, project, namespace }: Bundle, { changes }: Preview): string[] {
-  if (project !== undefined) return [];
-  const changeOf = (manifest: Manifest) => changes.find(({ object }) => keyOf(object) === keyOf(refOf(manifest)));
-  const restored = manifests.filter((one) => isKind(one, "ConfigMap", "Secret") && changeOf(one)?.action === "change");
-  const keepsPods = (workload: Manifest) =>
-    changeOf(workload)?.fields.some(({ path }) => path.startsWith("spec.template")) === false;
-  return manifests
-    .filter((one) => isKind(one, "Deployment", "StatefulSet", "DaemonSet") && keepsPods(one))
-    .filter((workload) => restored.some(({ object }) => uses(workload.object, object)))
-    .map(
-      ({ kind, name }) =>
-        `${name} may still use newer values, because a restored ConfigMap or Secret does not restart pods. To restart them, run: wherry rollout restart ${kind.kind.toLowerCase()}/${name} -n ${namespace}`,
-    );
-}
+const restartNote = ({ kind, namespace, name }: Manifest) =>
+  `${name} keeps its pods, so any pod that started with the newer variables or files still has them. To check when they started, run: wherry why ${kind.kind.toLowerCase()}/${name} -n ${namespace}`;
 
 function chooseRelease(releases: readonly Release[], { id, number }: RollbackRequest): Release {
   const listHint = `To list the releases, run: wherry releases ${id.name} -n ${id.namespace}`;

@@ -228,6 +228,7 @@ export class DeployService {
     const savedRequest = saved?.namespace === bundle.namespace ? savedPartOf(request) : undefined;
     const release = { via: "console", user: caller.name, request: savedRequest } as const;
     const { isOk } = await applyBundle({ ...context, report }, bundle, {
+      awaitsReplacement: true,
       ...options,
       digest,
       onChecked,
@@ -320,7 +321,7 @@ function inspectionOf({ problem, project, variables, missingFiles, unusedFiles }
 }
 
 async function resolveRequest(api: RestClient, read: ReadResult, request: DeployRequest) {
-  const bundle: Bundle = await resolveBundle(api, read, request.namespace);
+  const bundle: Bundle = { ...(await resolveBundle(api, read, request.namespace)), overlapsVersions: "ifNew" };
   const name = bundle.project ?? request.name;
   if (name && !/^[a-z0-9]([a-z0-9-]*[a-z0-9])?$/.test(name))
     throw new DeployError(`"${name}" is not a valid name: use lower-case letters, digits and hyphens`);

@@ -3,9 +3,12 @@
  * them. Used by the CLI, the web console and scheduled backups. The "archive" is the backup's file of API objects.
  */
 
+import { configMapKind } from "../../../kinds/core/config_map.ts";
 import { nodeKind } from "../../../kinds/core/node.ts";
 import { normalizedTag } from "../../../node/images/exchange.ts";
 import type { Encryption } from "../../backup/encryption.ts";
+import { recordLabel } from "../../deploy/record/keys.ts";
+import { builtImagesOfReleases } from "../../deploy/releases/built_images.ts";
 import type { ItemStatuses } from "../../inventory/backup_status.ts";
 import { mountAnnotationProblems } from "../../inventory/host_path_items.ts";
 import { type InventoryInput, type LocalImageOnNode, takeInventory } from "../../inventory/inventory.ts";
@@ -50,7 +53,8 @@ export async function prepareVolumeBackup(options: VolumeBackupOptions): Promise
   const input = await readInventoryInput(client);
   const statuses = await readItemStatuses(client);
   const toSave = (items: readonly Item[]) => items.filter((item) => plannedGap(item, settings) === undefined);
-  const images = imagesInUse(input);
+  const records = await client.listAll(configMapKind, { labelSelector: recordLabel });
+  const images = [...new Set([...imagesInUse(input), ...records.items.flatMap(builtImagesOfReleases)])];
   const nodes = await surveyNodes(options, toSave(takeInventory(input)), images);
   const items = takeInventory({ ...input, localImages: localImagesOf(nodes, images, statuses) });
   const obstacles = new Map(nodes.flatMap(({ name, obstacle }) => (obstacle ? [[name, obstacle]] : [])));

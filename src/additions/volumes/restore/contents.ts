@@ -7,6 +7,7 @@
 import { repositoryOf } from "../../../node/images/pull_secrets.ts";
 import { BackupError } from "../../backup/backup_error.ts";
 import { keyFileName, parseBackupName } from "../../backup/names.ts";
+import { builtImagesOfReleases } from "../../deploy/releases/built_images.ts";
 import type { InventoryInput } from "../../inventory/inventory.ts";
 import type { Item } from "../../inventory/item.ts";
 import type { DataManifest, ManifestItem } from "../backup/manifest.ts";
@@ -340,8 +341,8 @@ function hasSameId({ id, kind }: Item, { snapshot: { label } }: SavedSnapshot): 
 }
 
 /**
- * Returns a predicate that tests whether any `image` field in the objects refers to a given image. The objects are read
- * on the first call.
+ * Returns a predicate that tests whether any `image` field or kept release in the objects refers to a given image. The
+ * objects are read on the first call.
  */
 export function imageFilter(objects: () => unknown): (image: string) => boolean {
   let names: Set<string> | undefined;
@@ -355,7 +356,8 @@ const fullName = (image: string) => `${repositoryOf(image)}:${/:([^/:@]+)(@|$)/.
 
 function imagesIn(value: unknown): string[] {
   if (typeof value !== "object" || value === null) return [];
-  return Object.entries(value).flatMap(([key, each]) =>
+  const named = Object.entries(value).flatMap(([key, each]) =>
     key === "image" && typeof each === "string" ? [each] : imagesIn(each),
   );
+  return [...named, ...builtImagesOfReleases(value)];
 }

@@ -1,0 +1,42 @@
+/**
+ * Finds the workloads whose variables or files a rollback of manifests changes. Their pods must be restarted, because
+ * Kubernetes does not restart pods for a changed ConfigMap or Secret. Pure.
+ */
+import { fieldOf } from "../../../lib/record.ts";
+import type { Manifest } from "../manifest.ts";
+import { lastApplied } from "../patch/last_applied.ts";
+import type { LiveObject } from "../plan/plan.ts";
+import { podTemplateOf, uses } from "../plan/usage.ts";
+import { keyReferenceOf, valuesIn } from "../record/variables.ts";
+import { containersOf, findIn, isKind, listAt } from "../record/workloads.ts";
+
+export const isConfig = (one: LiveObject): boolean => isKind(one, "ConfigMap", "Secret");
+
+/** `objects` are the live workloads, ConfigMaps and Secrets. */
+export function workloadsWithChangedConfig(manifests: readonly Manifest[], objects: readonly LiveObject[]): Manifest[] {
+  const liveOf = ({ kind, namespace, name }: Manifest) => findIn(objects, kind.kind, namespace, name);
+  const changes = manifests.filter(isConfig).map((config) => ({ config, keys: changedKeys(config, liveOf(config)) }));
+  return manifests
+    .filter((one) => isKind(one, "Deployment", "StatefulSet", "DaemonSet") && liveOf(one) !== undefined)
+    .filter((workload) => changes.some(({ config, keys }) => keys.length > 0 && readsAny(workload, config, keys)));
+}
+
+/** Ignores the keys that another writer has added, because an apply keeps them. */
+function changedKeys({ object }: Manifest, { object: live = {} }: Partial<LiveObject> = {}): string[] {
+  const [restored, current] = [valuesIn(object), valuesIn(live)];
+  const keys = [...restored.keys(), ...valuesIn(lastApplied(live) ?? {}).keys()];
+  return keys.filter((key) => restored.get(key) !== current.get(key));
+}
+
+function readsAny({ object }: Manifest, config: Manifest, keys: readonly string[]): boolean {
+  const containers = containersOf(object).map((container) => ({
+    envFrom: listAt(container, "envFrom"),
+    env: listAt(container, "env").filter((variable) => keys.includes(keyReferenceOf(variable)?.key ?? "")),
+  }));
+  const spec = { containers, volumes: podTemplateOf(object)?.spec.volumes };
+  return uses({ ...object, apiVersion: "v1", kind: "Pod", spec }, config.object);
+}
+
+/** Whether the workload's controller replaces the pods when their template changes. */
+export const replacesPods = ({ object }: Manifest): boolean =>
+  fieldOf(object, "spec", "updateStrategy", "type") !== "OnDelete";
