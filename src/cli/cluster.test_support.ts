@@ -35,13 +35,13 @@ export interface Outcome {
 export const nowMs = Date.parse("2026-11-23T12:00:00Z");
 
 /** A fake clock whose timers fire immediately and advance the time by their delay. */
-function instantClock(): Clock {
+function instantClock(maxDelayMs = Number.POSITIVE_INFINITY): Clock {
   let passedMs = 0;
   return {
     now: () => nowMs + passedMs,
     monotonicMs: () => passedMs,
     schedule(delayMs, callback) {
-      let live = true;
+      let live = delayMs <= maxDelayMs;
       void Promise.resolve().then(() => {
         if (!live) return;
         passedMs += delayMs;
@@ -105,6 +105,8 @@ export interface CliTestOptions {
   readonly tcpServer?: CliEnv["tcpServer"];
   /** Replaces the default environment, which sets only KUBECONFIG. */
   readonly environment?: CliEnv["environment"];
+  /** Longer timers never fire. Without this, every timeout expires at once. */
+  readonly maxTimerMs?: number;
   readonly runningNode?: string;
   readonly localFiles?: CliEnv["files"];
   readonly hostInspector?: CliEnv["hostInspector"];
@@ -154,7 +156,7 @@ export async function wherry(argv: readonly string[], options: CliTestOptions = 
       return Response.json(notFound({ group: "", plural: resource }, name).toStatus(), { status: 404 });
     },
   };
-  const clock = instantClock();
+  const clock = instantClock(options.maxTimerMs);
   const code = await runCommandLine(argv, {
     clock,
     disk: memoryDisk({ "/home/me/config": kubeconfig, ...files }, saved),

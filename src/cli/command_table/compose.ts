@@ -20,7 +20,6 @@ export const composeCommands: readonly CommandEntry[] = [
       "--parallel": "--parallel",
     },
     unsupportedSubcommands: {
-      build: "wherry compose up --build",
       events: "wherry events -n NAMESPACE",
       kill: "wherry compose stop --timeout 1",
       rm: "wherry compose down SERVICE",
@@ -60,6 +59,7 @@ export const composeCommands: readonly CommandEntry[] = [
       },
       { name: "images", summary: "List the containers' images", load: () => import("../commands/compose/images.ts") },
       { name: "wait", summary: "Wait until containers exit", load: () => import("../commands/compose/wait.ts") },
+      { name: "build", summary: "Build the services' images", load: () => import("../commands/compose/build.ts") },
       { name: "pull", summary: "Pull the services' images", load: () => import("../commands/compose/pull.ts") },
       { name: "restart", summary: "Restart services", load: () => import("../commands/compose/restart.ts") },
       { name: "stop", summary: "Stop services", load: () => import("../commands/compose/stop.ts") },

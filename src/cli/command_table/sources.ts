@@ -2,6 +2,12 @@ import type { CommandEntry } from "./entry.ts";
 
 export const sourcesCommands: readonly CommandEntry[] = [
   {
+    name: "deploy",
+    group: "workloads",
+    summary: "Build and deploy a directory",
+    load: () => import("../commands/releases/deploy.ts"),
+  },
+  {
     name: "source",
     aliases: ["sources"],
     example: "wherry source add https://git.example.com/team/shop.git",

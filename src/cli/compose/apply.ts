@@ -1,4 +1,5 @@
 /** `wherry apply -f` for a Compose file: deploys as `compose up` does, but with kubectl's flags and output. */
+
 import { applyBundle } from "../../additions/deploy/apply.ts";
 import type { DeployEvent } from "../../additions/deploy/context.ts";
 import { keyOf, type Manifest, podSpecOf, refOf } from "../../additions/deploy/manifest.ts";
@@ -9,9 +10,11 @@ import { namespaceKind } from "../../kinds/core/namespace.ts";
 import type { Cli } from "../cli.ts";
 import { deployContext } from "../deploy_context.ts";
 import type { PushResult } from "../images/push_image.ts";
-import { buildImages } from "./build.ts";
+import { markDeployedBuilds, recordBuilds } from "./builds/history.ts";
+import { buildWithLocalDocker } from "./builds/local_docker.ts";
+import { withBaseBuilds } from "./builds/selection.ts";
 import { listContainers, specOf } from "./containers.ts";
-import { type ComposeDeployment, checkHost, manifestFilter } from "./deployment.ts";
+import { type ComposeDeployment, checkHost, manifestFilter, replanned } from "./deployment.ts";
 import { checkPreview, reportConfirmed, unconfirmedHazards, withHazardHints } from "./hazards.ts";
 import { releaseHeldPorts } from "./held_ports.ts";
 import { workloadOf } from "./lifecycle.ts";
@@ -35,10 +38,12 @@ export interface ProjectApplyOptions {
 /** Applies a Compose project. Prints any failures, and returns false if an object or a service failed. */
 export async function applyProject(
   cli: Cli,
-  deployment: ComposeDeployment,
+  planned: ComposeDeployment,
   options: ProjectApplyOptions,
 ): Promise<boolean> {
   const { allow, isDry, others } = options;
+  // The local Docker builds the services' tags, which replace any images that the cluster has built.
+  const deployment = options.builds ? await replanned(cli, planned, {}) : planned;
   const { target, composed, bundle } = deployment;
   const context = await deployContext(cli);
   const isSelected = manifestFilter(deployment);
@@ -72,9 +77,11 @@ export async function applyProject(
   const outdatedWorkloads = new Set<string | undefined>();
   const onPreviewed = async (result: Preview) => {
     await reportConfirmed(cli, result, allow);
-    if (options.builds) builtImages = await buildImages(cli, composed.builds);
-    else
-      for (const { image } of composed.builds)
+    if (options.builds) {
+      builtImages = await buildWithLocalDocker(cli, withBaseBuilds(composed.builds, deployment.services));
+      await recordBuilds(context.api, target, composed.builds, {});
+    } else
+      for (const { image } of composed.builds.filter(({ service }) => deployment.images[service] === undefined))
         await cli.warn(
           `note: ${image} is not built, so the nodes use the image they already have. Use --build to build it and push it to the nodes`,
         );
@@ -119,6 +126,7 @@ export async function applyProject(
     }),
     2,
   );
+  if (composed.builds.length > 0) await markDeployedBuilds(context.api, target);
   const orphans = result.preview.changes.filter(({ action }) => action === "orphan");
   const names = orphans.map(({ object: { apiVersion, kind, name } }) =>
     [kind.toLowerCase(), ...apiVersion.split("/").slice(0, -1)].join(".").concat("/", name),

@@ -1,4 +1,7 @@
 /** Finds and reads a Compose project's files, following the same rules as Docker Compose. */
+
+import { ComposeError } from "../../additions/compose/compose_error.ts";
+import type { BuiltImages } from "../../additions/compose/context.ts";
 import { parseEnvFile } from "../../additions/compose/env_file.ts";
 import { normalisedProjectName } from "../../additions/compose/namespace.ts";
 import { type Project, type ProjectOptions, readProject, type Source } from "../../additions/compose/project.ts";
@@ -6,9 +9,10 @@ import type { Cli } from "../cli.ts";
 import { absolutePath, directoryOf } from "../path.ts";
 import { projectFiles } from "./files.ts";
 import type { ProjectFlags } from "./project_flags.ts";
+import type { SavedSettings } from "./saved_settings.ts";
 
 /** The default names of the main Compose file and the override file. For each, the first name that exists is used. */
-const defaultNames = ["compose.yaml", "compose.yml", "docker-compose.yml", "docker-compose.yaml"];
+export const defaultNames = ["compose.yaml", "compose.yml", "docker-compose.yml", "docker-compose.yaml"];
 const overrideNames = ["compose", "docker-compose"].flatMap((base) => [
   `${base}.override.yml`,
   `${base}.override.yaml`,
@@ -34,6 +38,20 @@ export interface Definition {
   /** The generated values of variables such as SERVICE_PASSWORD_DB. They are stored in the cluster on deploy. */
   readonly generated: Readonly<Record<string, string>>;
   withGenerated(values: Definition["generated"]): Promise<Definition>;
+  /** The saved flags of `wherry deploy` with which the files were read. */
+  readonly settings?: SavedSettings | undefined;
+  /** Set for an app without a Compose file, whose port depends on its built image. */
+  readonly projectWith?: (images: BuiltImages) => Project;
+}
+
+type DefinitionOptions = Omit<ProjectOptions, "files"> & Pick<Definition, "settings">;
+
+/** A project's Compose files, before they are parsed. */
+export interface ProjectSources {
+  readonly sources: readonly Source[];
+  readonly options: DefinitionOptions;
+  /** The name from -p or from the shell. */
+  readonly name?: string | undefined;
 }
 
 export function checkedProjectName(name: string): string {
@@ -50,6 +68,11 @@ export const noFileError = () =>
 
 /** Finds and reads the project's files. Returns undefined if no file is named and none is found. */
 export async function findDefinition(cli: Cli, flags: ProjectFlags): Promise<Definition | undefined> {
+  const found = await findSources(cli, flags);
+  return found && readDefinition(cli, found.sources, found.options, found.name);
+}
+
+export async function findSources(cli: Cli, flags: ProjectFlags): Promise<ProjectSources | undefined> {
   const { workingDirectory, environment: shell } = cli.env;
   const absolute = (path: string) => absolutePath(workingDirectory, path);
   const files = projectFiles(cli);
@@ -80,21 +103,41 @@ export async function findDefinition(cli: Cli, flags: ProjectFlags): Promise<Def
   };
   const name = flags.projectName ?? (shell.COMPOSE_PROJECT_NAME || undefined);
   const options = { environment, profiles: flags.profile ?? [], directory, envFiles };
-  return readDefinition(cli, sources, options, name === undefined ? undefined : checkedProjectName(name));
+  return { sources, options, name: name === undefined ? undefined : checkedProjectName(name) };
+}
+
+/**
+ * Reads the project in order to find it in the cluster. If a required variable is missing, the result has the project's
+ * name but no services, because the variable may be among the project's saved settings.
+ */
+export async function readForLookup(cli: Cli, { sources, options, name }: ProjectSources): Promise<Definition> {
+  try {
+    return await readDefinition(cli, sources, options, name);
+  } catch (error) {
+    if (!(error instanceof ComposeError)) throw error;
+    const { parseDocument } = await import("yaml");
+    const namesOnly = sources.map(({ path, text }) => {
+      const document = parseDocument(text, { logLevel: "silent" });
+      if (document.errors.length > 0) throw error;
+      return { path, text: JSON.stringify({ name: document.get("name"), services: {} }) };
+    });
+    return readDefinition(cli, namesOnly, options, name);
+  }
 }
 
 export async function readDefinition(
   cli: Cli,
   sources: readonly Source[],
-  options: Omit<ProjectOptions, "files">,
+  { settings, ...options }: DefinitionOptions,
   chosenName?: string,
   generated: Definition["generated"] = {},
 ): Promise<Definition> {
-  const environment = { ...options.environment, ...generated };
+  const environment = { ...options.environment, ...settings?.variables, ...generated };
   const read = (name: string | undefined, profiles: readonly string[]) =>
     readProject(sources, {
       ...options,
       environment: name === undefined ? environment : { ...environment, COMPOSE_PROJECT_NAME: name },
+      envFiles: options.envFiles ?? (settings?.ignoresDotEnv ? [] : undefined),
       profiles,
       files: projectFiles(cli),
     });
@@ -107,10 +150,10 @@ export async function readDefinition(
     };
     const paths = sources.map(({ path }) => path);
     return {
-      ...{ name, givenName, overriddenName, paths, fullProject, enabled, generated },
+      ...{ name, givenName, overriddenName, paths, fullProject, enabled, generated, settings },
       texts: sources.map(({ text }) => text),
       renamed: (other) => buildDefinition(other),
-      withGenerated: (values) => readDefinition(cli, sources, options, name, values),
+      withGenerated: (values) => readDefinition(cli, sources, { ...options, settings }, name, values),
     };
   }
 

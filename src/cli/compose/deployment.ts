@@ -1,11 +1,12 @@
-/** Plans and applies all or some of a Compose project's services. Used by `up`, `run`, `import` and `apply -f`. */
+/** Plans and applies all or some of a Compose project's services. Every command that deploys one uses this. */
 
+import type { BuiltImages } from "../../additions/compose/context.ts";
 import { objectName } from "../../additions/compose/names.ts";
 import { namespaceProject } from "../../additions/compose/namespace.ts";
-import { type Composed, composedObjects } from "../../additions/compose/objects.ts";
+import { type Composed, type ConversionOptions, composedObjects } from "../../additions/compose/objects.ts";
 import type { Project } from "../../additions/compose/project.ts";
 import { inactiveGuests, withRunningGuests } from "../../additions/compose/selection.ts";
-import { type ApplyBundleOptions, applyBundle } from "../../additions/deploy/apply.ts";
+import { type ApplyBundleOptions, type ApplyResult, applyBundle } from "../../additions/deploy/apply.ts";
 import { type Bundle, composeBundle, implicitNamespace } from "../../additions/deploy/bundle.ts";
 import { runningServices } from "../../additions/deploy/compose/running_services.ts";
 import type { DeployContext } from "../../additions/deploy/context.ts";
@@ -20,17 +21,27 @@ import { podKind } from "../../kinds/core/pod.ts";
 import { isRecord } from "../../lib/record.ts";
 import type { Cli } from "../cli.ts";
 import { deployContext } from "../deploy_context.ts";
+import { currentImages, markDeployedBuilds, readBuildHistory } from "./builds/history.ts";
+import { buildsOf } from "./builds/selection.ts";
 import { localDirectories, projectFiles } from "./files.ts";
 import { checkPreview, reportConfirmed, withHazardHints } from "./hazards.ts";
 import { releaseHeldPorts } from "./held_ports.ts";
 import { checkNotWrittenByDocker } from "./import/docker_project.ts";
 import { checkNoImportInProgress } from "./import/record.ts";
+import { settingsSecret } from "./saved_settings.ts";
 import { type DefinedTarget, projectExists, readNamespace } from "./target.ts";
 import { serviceNamesIn } from "./workload_fields.ts";
 
 /** A plan for applying services. It is unrelated to the Kubernetes kind Deployment. */
 export interface ComposeDeployment {
   readonly target: DefinedTarget;
+  readonly project: Project;
+  /** The services to apply, by their names in the Compose file. */
+  readonly services: readonly string[];
+  /** The images that the cluster has built for the project's services. */
+  readonly images: BuiltImages;
+  /** The log of the builds that this command has run. It is stored with the release. */
+  readonly buildLog?: string | undefined;
   readonly composed: Composed;
   readonly bundle: Bundle;
   /** The workloads of the services to apply. */
@@ -39,33 +50,37 @@ export interface ComposeDeployment {
   readonly alsoApplies?: (manifest: Manifest) => boolean;
 }
 
-type Leniency = { readonly isLenient?: boolean | undefined };
-
-export const convertProject = (cli: Cli, project: Project, leniency: Leniency = {}) =>
-  composedObjects(project, { files: projectFiles(cli), directories: localDirectories(cli) }, leniency);
+export const convertProject = (cli: Cli, project: Project, options: ConversionOptions = {}) =>
+  composedObjects(project, { files: projectFiles(cli), directories: localDirectories(cli) }, options);
 
 /**
  * Plans the deployment of `services`. The whole project is converted, because a service's objects depend on the other
- * services.
+ * services. `images` defaults to the services' current images.
  */
 export async function planDeployment(
   cli: Cli,
   target: DefinedTarget,
   project: Project,
   services: readonly string[],
-  leniency: Leniency = {},
+  options: Pick<ConversionOptions, "isLenient" | "images"> = {},
 ): Promise<ComposeDeployment> {
+  const { api } = await cli.session();
   // A "guest" is a service that runs as a sidecar in another service's pod.
   const hasInactiveSidecars = inactiveGuests(project).length > 0;
-  const runningServiceNames = hasInactiveSidecars
-    ? await runningServices((await cli.session()).api, target.name, target.namespace)
-    : [];
-  const composed = await convertProject(cli, withRunningGuests(project, runningServiceNames), leniency);
+  const runningServiceNames = hasInactiveSidecars ? await runningServices(api, target.name, target.namespace) : [];
+  const withSidecars = withRunningGuests(project, runningServiceNames);
+  const builds = buildsOf(withSidecars);
+  const images =
+    options.images ?? (builds.length > 0 ? currentImages(await readBuildHistory(api, target), builds) : {});
+  const { settings, projectWith } = target.definition;
+  const domain = settings?.host ? { host: settings.host, port: settings.port, tls: settings.tls } : {};
+  const composed = await convertProject(cli, projectWith?.(images) ?? withSidecars, { ...options, ...domain, images });
+  const objects = [...(settings ? [settingsSecret(target.name, settings)] : []), ...composed.objects];
   const source = target.definition.paths.join(", ");
   // Leave the bundle's notes empty. Each command prints the notes itself, before it builds images or asks for
   // confirmation.
   const bundle = {
-    ...composeBundle(composed, target.namespace, source),
+    ...composeBundle({ ...composed, objects }, target.namespace, source),
     projectName: target.name,
     notes: [],
     generated: target.definition.generated,
@@ -74,7 +89,18 @@ export async function planDeployment(
   const workloads = bundle.manifests.filter(
     ({ object }) => isWorkload(object) && serviceNamesIn(object).some((name) => names.includes(name)),
   );
-  return { target, composed, bundle, workloads };
+  return { target, project, services, images, composed, bundle, workloads };
+}
+
+/** Plans the same workloads again, with other images (default: the services' current images). */
+export async function replanned(
+  cli: Cli,
+  deployment: ComposeDeployment,
+  images?: BuiltImages,
+): Promise<ComposeDeployment> {
+  const plan = await planDeployment(cli, deployment.target, deployment.project, deployment.services, { images });
+  const workloads = plan.workloads.filter(({ name }) => deployment.workloads.some((other) => other.name === name));
+  return { ...deployment, ...plan, workloads };
 }
 
 export function withReplicas(project: Project, counts: ReadonlyMap<string, number>): Project {
@@ -113,7 +139,7 @@ export async function checkHost(cli: Cli, { target, composed, workloads }: Compo
 }
 
 /** Throws if the project is new and the namespace that is named after it is already used for something else. */
-async function checkOwnNamespace(cli: Cli, target: DefinedTarget): Promise<void> {
+export async function checkOwnNamespace(cli: Cli, target: DefinedTarget): Promise<void> {
   const { name, namespace } = target;
   const { api } = await cli.session();
   const namespaceObject = await readNamespace(cli, namespace);
@@ -128,7 +154,7 @@ async function checkOwnNamespace(cli: Cli, target: DefinedTarget): Promise<void>
     const belongsToProject = owner !== undefined && objectName(owner) === objectName(name);
     if (!belongsToProject && (owner !== undefined || (await readList(api, podKind, namespace)).length > 0))
       throw new Error(
-        `the namespace ${namespace} is in use, and was not created for the project ${name}, so nothing was changed. Choose another project name with -p, or share the namespace with -n ${namespace}`,
+        `the namespace ${namespace} is in use, and was not created for the project ${name}, so nothing was changed. Choose another project name with -p (--name for wherry deploy), or share the namespace with -n ${namespace}`,
       );
   }
 }
@@ -185,12 +211,12 @@ export async function composeContext(cli: Cli, recreated: ReadonlySet<string> = 
   return { ...context, report };
 }
 
-/** Applies the deployment. If a service does not start, prints the reason and returns false. */
+/** Applies the deployment. If a service does not start, prints the reason, and `isOk` is false. */
 export async function applyDeployment(
   cli: Cli,
   deployment: ComposeDeployment,
   options: DeployOptions = {},
-): Promise<boolean> {
+): Promise<ApplyResult> {
   const { allow, awaited, prunes, signal, isQuiet } = options;
   const { target, bundle } = deployment;
   await checkOwnNamespace(cli, target);
@@ -218,7 +244,9 @@ export async function applyDeployment(
     prunes,
     mustRecreate,
     onPreviewed,
-    release: { via: "cli" },
+    release: { via: "cli", buildLog: deployment.buildLog },
   });
-  return (await withHazardHints(applying)).isOk;
+  const result = await withHazardHints(applying);
+  if (deployment.composed.builds.length > 0) await markDeployedBuilds(context.api, target);
+  return result;
 }

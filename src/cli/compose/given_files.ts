@@ -7,7 +7,7 @@ import { UsageError } from "../errors.ts";
 import { absolutePath } from "../path.ts";
 import { readDefinition } from "./definition.ts";
 import { type ComposeDeployment, convertProject, planDeployment } from "./deployment.ts";
-import { locate, withGeneratedValues } from "./target.ts";
+import { locateWithSettings, withGeneratedValues } from "./target.ts";
 
 export interface ComposeOptions {
   readonly profiles: readonly string[];
@@ -49,15 +49,16 @@ export async function readComposeObjects(
     text,
   }));
   try {
-    const definition = await readDefinition(cli, sources, { environment, profiles });
+    const options = { environment, profiles };
     if (isOffline || namespace === undefined) {
+      const definition = await readDefinition(cli, sources, options);
       const project = await (await definition.renamed(definition.givenName)).enabled();
       const { objects, notes } = await convertProject(cli, project, { isLenient });
       for (const note of isOffline ? notes : []) await cli.warn(`note: ${note}`);
       for (const object of objects) onConverted?.(object);
       return { objects, namespace };
     }
-    const locatedProject = await locate(cli, definition, namespace);
+    const locatedProject = await locateWithSettings(cli, { sources, options }, namespace);
     // Generate values such as SERVICE_PASSWORD_DB only when deploying, because other commands would not store them.
     const target = onLocated && !isLenient ? await withGeneratedValues(cli, locatedProject) : locatedProject;
     const project = await target.definition.enabled();

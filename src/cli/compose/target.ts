@@ -21,8 +21,18 @@ import type { AnyKind } from "../../kinds/kind.ts";
 import { isForbidden } from "../../kinds/meta/status_error.ts";
 import type { Cli } from "../cli.ts";
 import { rejectEmptyNamespace } from "../global_flags.ts";
-import { checkedProjectName, type Definition, findDefinition, noFileError, requireDefinition } from "./definition.ts";
+import { printableLines } from "../sources/source_details.ts";
+import {
+  checkedProjectName,
+  type Definition,
+  findSources,
+  noFileError,
+  type ProjectSources,
+  readDefinition,
+  readForLookup,
+} from "./definition.ts";
 import type { ProjectFlags } from "./project_flags.ts";
+import { readSettings, type SavedSettings } from "./saved_settings.ts";
 
 export interface Target {
   readonly name: string;
@@ -75,7 +85,35 @@ export async function projectExists(cli: Cli, project: Parameters<typeof listObj
 
 /** Finds the project for a command that requires its Compose files. */
 export async function findDefinedTarget(cli: Cli, flags: ProjectFlags): Promise<DefinedTarget> {
-  return withGeneratedValues(cli, await locate(cli, await requireDefinition(cli, flags)));
+  const files = await findSources(cli, flags);
+  if (files === undefined) throw noFileError();
+  const target = await locateWithSettings(cli, files);
+  await noteOverriddenVariables(cli, files, target.definition.settings);
+  return withGeneratedValues(cli, target);
+}
+
+/** Like `locate`, but also reads the files with the domain and the variables that `wherry deploy` has saved. */
+export async function locateWithSettings(cli: Cli, files: ProjectSources, fallback?: string): Promise<DefinedTarget> {
+  const target = await locate(cli, await readForLookup(cli, files), fallback);
+  const settings = await readSettings((await cli.session()).api, target);
+  return {
+    ...target,
+    definition: await readDefinition(cli, files.sources, { ...files.options, settings }, target.name),
+  };
+}
+
+/** Tells the user if a saved variable takes precedence over another value in the shell or in an env file. */
+export async function noteOverriddenVariables(cli: Cli, files: ProjectSources, settings: SavedSettings | undefined) {
+  if (settings === undefined) return;
+  const options = { ...files.options, settings: { ...settings, variables: {} } };
+  const { environment } = (await readForLookup(cli, { ...files, options })).fullProject;
+  for (const [name, value] of Object.entries(settings.variables))
+    if ((environment[name] ?? value) !== value)
+      await cli.warn(
+        printableLines(
+          `note: the saved value of ${name} is used, not the one in your shell or env file. To forget the saved value, run: wherry deploy -e ${name}-`,
+        ),
+      );
 }
 
 /** Sets generated variables such as SERVICE_PASSWORD_DB to their stored values, or generates new values. */
@@ -104,8 +142,8 @@ export async function withGeneratedValues(cli: Cli, target: DefinedTarget): Prom
 export async function findTarget(cli: Cli, flags: ProjectFlags): Promise<Target> {
   rejectEmptyNamespace(cli.flags);
   const isOnlyNamed = flags.projectName !== undefined && flags.file === undefined;
-  const definition = isOnlyNamed ? undefined : await findDefinition(cli, flags);
-  if (definition !== undefined) return locate(cli, definition);
+  const files = isOnlyNamed ? undefined : await findSources(cli, flags);
+  if (files !== undefined) return locateWithSettings(cli, files);
   const name = flags.projectName ?? cli.env.environment.COMPOSE_PROJECT_NAME;
   if (name === undefined) throw noFileError();
   // The -p flag accepts only normalised names, so it cannot spell a name such as My.App. Accept a project with such a
@@ -113,7 +151,7 @@ export async function findTarget(cli: Cli, flags: ProjectFlags): Promise<Target>
   const matchesName = (exactName: string) => exactName === name || exactName !== normalisedProjectName(exactName);
   const [found] = await findProjectLocations(cli, checkedProjectName(name), cli.flags.namespace, matchesName);
   const exactName = found?.name ?? name;
-  return { name: exactName, namespace: await namespaceOf(cli, exactName, cli.flags.namespace), definition };
+  return { name: exactName, namespace: await namespaceOf(cli, exactName, cli.flags.namespace), definition: undefined };
 }
 
 /**

@@ -1,11 +1,14 @@
-/** Pulls and builds images for `up`, as Compose does before it changes a container. */
+/** Pulls and builds images for `up` and `run`, as Compose does before it changes a container. */
 import { Option } from "@commander-js/extra-typings";
 import { imageOf } from "../../additions/compose/container.ts";
-import type { Project } from "../../additions/compose/project.ts";
+import { type ServiceBuild, shortImageName } from "../../additions/compose/service_builds.ts";
 import type { Cli } from "../cli.ts";
 import { type DockerHost, inspectImage, nodeDockerHosts } from "../images/docker_hosts.ts";
-import { buildImages } from "./build.ts";
+import { type BuilderFlags, buildAndRecord } from "./builds/builder.ts";
+import { readBuildHistory, recordBuilds } from "./builds/history.ts";
+import { withBaseBuilds } from "./builds/selection.ts";
 import { serviceSpec } from "./canonical_form.ts";
+import { type ComposeDeployment, replanned } from "./deployment.ts";
 import { pullImages } from "./node_images.ts";
 
 export const pullOption = new Option("--pull <policy>", "When to pull images (default: policy)").choices([
@@ -15,7 +18,7 @@ export const pullOption = new Option("--pull <policy>", "When to pull images (de
   "policy",
 ]);
 
-export interface ImageFlags {
+export interface ImageFlags extends BuilderFlags {
   /** If undefined, only missing images are built. */
   readonly build?: boolean | undefined;
   readonly pull?: string | undefined;
@@ -27,44 +30,85 @@ export interface ImageFlags {
   readonly pullsMissing?: boolean | undefined;
 }
 
+export interface ImagePlan {
+  readonly pulls: readonly string[];
+  readonly builds: readonly ServiceBuild[];
+}
+
 /**
- * Pulls and builds the services' images according to `flags`. `hosts` are the reachable Docker daemons. Any image that
- * is still missing is pulled later by the nodes.
+ * Decides which images to pull and to build. `hosts` are the reachable Docker daemons. Any image that is still missing
+ * afterwards is pulled by the nodes.
  */
-export async function prepareImages(
+export async function planImages(
   cli: Cli,
   hosts: readonly DockerHost[],
-  { project, services }: { readonly project: Project; readonly services: readonly string[] },
+  deployment: ComposeDeployment,
   flags: ImageFlags,
-): Promise<void> {
-  const isPresent = async (image: string) =>
-    (await Promise.all(hosts.map((host) => inspectImage(host, image)))).every((found) => found !== undefined);
+): Promise<ImagePlan> {
+  const { project, services, composed, images } = deployment;
+  const servicesToBuild: string[] = [];
+  const policyOf = (service: string) =>
+    flags.pull === undefined || flags.pull === "policy" ? serviceSpec(project, service).pull_policy : flags.pull;
+  for (const service of services) {
+    const build = composed.builds.find((candidate) => candidate.service === service);
+    if (build && (flags.build ?? (policyOf(service) === "build" || (await isMissing(cli, hosts, deployment, build)))))
+      servicesToBuild.push(service);
+  }
+  const builds = withBaseBuilds(composed.builds, servicesToBuild);
+  const builtEarlier = composed.builds.filter(({ service }) => images[service] !== undefined);
   const pulls: string[] = [];
-  const builds: Parameters<typeof buildImages>[1][number][] = [];
-  for (const name of services) {
-    const spec = serviceSpec(project, name);
-    const image = imageOf({ project }, name, spec);
-    const policy = flags.pull === undefined || flags.pull === "policy" ? spec.pull_policy : flags.pull;
-    const { build } = spec;
-    if (build !== undefined && (flags.build ?? (policy === "build" || !(await isPresent(image)))))
-      builds.push({ image, build });
-    else if (policy === "always" && spec.image !== undefined && (hosts.length > 0 || flags.pull === "always"))
+  for (const service of services) {
+    const spec = serviceSpec(project, service);
+    const image = imageOf({ project }, service, spec);
+    const buildsImage = (build: ServiceBuild) => shortImageName(build.image) === shortImageName(image);
+    if (builds.some(buildsImage)) continue;
+    if (policyOf(service) === "always" && spec.image !== undefined && (hosts.length > 0 || flags.pull === "always"))
       pulls.push(image);
-    else if (flags.pull === "never" && (hosts.length === 0 || !(await isPresent(image))))
+    else if (builtEarlier.some(buildsImage)) continue;
+    else if (flags.pull === "never" && (hosts.length === 0 || !(await isOnAll(hosts, image))))
       throw new Error(
         hosts.length === 0
           ? "--pull never needs access to the nodes' Docker. Set pull_policy: never in the Compose file instead"
           : `the image ${image} is not present, and --pull never was given, so nothing was changed`,
       );
-    else if (flags.pullsMissing && build === undefined && !(await isPresent(image))) pulls.push(image);
-    else if (build !== undefined && hosts.length === 0)
+    else if (flags.pullsMissing && spec.build === undefined && !(await isOnAll(hosts, image))) pulls.push(image);
+    else if (spec.build !== undefined && hosts.length === 0)
       await cli.warn(
         `note: ${image} is not built, because the nodes' images cannot be checked. To build it, use --build`,
       );
   }
+  return { pulls, builds };
+}
+
+const isOnAll = async (hosts: readonly DockerHost[], image: string) =>
+  (await Promise.all(hosts.map((host) => inspectImage(host, image)))).every((found) => found !== undefined);
+
+async function isMissing(
+  cli: Cli,
+  hosts: readonly DockerHost[],
+  { target, project, images }: ComposeDeployment,
+  { service, image }: ServiceBuild,
+): Promise<boolean> {
+  if (images[service] !== undefined) return false;
+  if (hosts.length > 0) return !(await isOnAll(hosts, image));
+  // Without access to the nodes' Docker, assume that they can pull a named image, and that they have a deployed one.
+  if (project.services[service]?.image) return false;
+  return (await readBuildHistory((await cli.session()).api, target)).deployedImage(service) !== image;
+}
+
+/** Pulls and builds the planned images, and returns the deployment with the new images. */
+export async function prepareImages(
+  cli: Cli,
+  deployment: ComposeDeployment,
+  { pulls, builds }: ImagePlan,
+  flags: ImageFlags,
+): Promise<ComposeDeployment> {
   if (pulls.length > 0) {
     const failed = await pullImages(cli, await nodeDockerHosts(cli), pulls, { isQuiet: flags.quietPull === true });
     if (failed.length > 0) throw new Error(`nothing was changed, because ${failed.join(", ")} cannot be pulled`);
   }
-  await buildImages(cli, builds);
+  const pulledBuilds = deployment.composed.builds.filter(({ image }) => pulls.includes(image));
+  if (pulledBuilds.length > 0) await recordBuilds((await cli.session()).api, deployment.target, pulledBuilds, {});
+  const buildLog = builds.length > 0 ? await buildAndRecord(cli, deployment, builds, flags) : undefined;
+  return builds.length + pulledBuilds.length > 0 ? { ...(await replanned(cli, deployment)), buildLog } : deployment;
 }

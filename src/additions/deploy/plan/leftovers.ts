@@ -116,7 +116,7 @@ export function whyNotPruned({ observed, bundle, options }: Comparison, orphan: 
   const foreignManager = appliers
     .filter((manager) => !isRollbackManager(manager))
     .find((manager) =>
-      isSource ? !isGitManager(manager) : bundle.project === undefined && !manager.endsWith(" (console)"),
+      isSource ? !isGitManager(manager) : bundle.project === undefined && !/ \((console|deploy)\)$/.test(manager),
     );
   if (foreignManager !== undefined) return `${foreignManager} has applied it since`;
   const entry = (isSource ? options.previous : observed.record?.objects)?.find((one) => keyOf(one) === key);

@@ -1,11 +1,14 @@
 import { Option } from "@commander-js/extra-typings";
 import { withDependencies } from "../../../additions/compose/selection.ts";
 import type { Cli } from "../../cli.ts";
+import { recordBuilds } from "../../compose/builds/history.ts";
+import { buildsOf } from "../../compose/builds/selection.ts";
 import { serviceSpec } from "../../compose/canonical_form.ts";
 import { requireDefinition } from "../../compose/definition.ts";
 import { reportStep } from "../../compose/lifecycle.ts";
 import { pullImages } from "../../compose/node_images.ts";
 import { composeCommand } from "../../compose/project_flags.ts";
+import { locate } from "../../compose/target.ts";
 import { ExitError } from "../../errors.ts";
 import { collect } from "../../flags.ts";
 import { nodeDockerHosts } from "../../images/docker_hosts.ts";
@@ -27,7 +30,8 @@ export function define(cli: Cli) {
     )
     .addHelpText("after", "\nExample:\n  wherry compose pull && wherry compose up -d")
     .action(async (serviceArguments, flags) => {
-      const project = await (await requireDefinition(cli, flags)).enabled(serviceArguments);
+      const definition = await requireDefinition(cli, flags);
+      const project = await definition.enabled(serviceArguments);
       const serviceNames = serviceArguments.length > 0 ? serviceArguments : Object.keys(project.services);
       const images: string[] = [];
       const unbuildableImages = new Set<string>();
@@ -40,6 +44,10 @@ export function define(cli: Cli) {
       }
       const options = { isQuiet: flags.quiet === true, onlyMissing: flags.policy === "missing" };
       const failedImages = await pullImages(cli, await nodeDockerHosts(cli, flags.to), images, options);
+      // A pulled image replaces the image that the cluster has built for the same service.
+      const replaced = buildsOf(project).filter(({ image }) => images.includes(image) && !failedImages.includes(image));
+      if (replaced.length > 0 && flags.to === undefined && !options.onlyMissing)
+        await recordBuilds((await cli.session()).api, await locate(cli, definition), replaced, {});
       if (!flags.ignorePullFailures && failedImages.some((image) => unbuildableImages.has(image)))
         throw new ExitError(1);
     });

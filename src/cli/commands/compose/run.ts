@@ -8,6 +8,7 @@ import { nameSuffix } from "../../../env/random.ts";
 import { BrokenPipe } from "../../../env/terminal.ts";
 import { podKind } from "../../../kinds/core/pod.ts";
 import type { Cli } from "../../cli.ts";
+import { builderOption } from "../../compose/builds/builder.ts";
 import { serviceSpec } from "../../compose/canonical_form.ts";
 import { projectFiles } from "../../compose/files.ts";
 import { allowOption } from "../../compose/hazards.ts";
@@ -30,7 +31,6 @@ import type { StreamOptions } from "../../streams/container_stream.ts";
 
 const unsupportedFlags = {
   "--use-aliases": "a service's names lead only to its own pods. Use wherry compose up",
-  "--quiet-build": "Docker prints the build's progress. Redirect standard error instead",
 };
 const interruptedCode = 130;
 
@@ -63,6 +63,8 @@ function runCommand() {
     .option("--cap-drop <name>", "Drop a Linux capability; repeatable", collect)
     .option("--name <name>", "Name of the pod (default: SERVICE-run-RANDOM)")
     .option("--build", "Build the images first (default: only those that are missing)")
+    .addOption(builderOption)
+    .option("--quiet-build", "Print a build's log only if it fails")
     .addOption(pullOption)
     .option("--quiet-pull", "Do not print the progress of pulls")
     .option("-q, --quiet", "Do not print the container's standard output")
@@ -107,6 +109,8 @@ export function define(cli: Cli) {
       );
     const { workload, policy, ...placement } = await prepareRun(cli, target, project, {
       ...{ service, build: flags.build, pull: flags.pull, quietPull: flags.quietPull, allow: flags.allow },
+      builder: flags.builder,
+      quietBuild: flags.quietBuild,
       startsDependencies: flags.deps,
       isCopy: args.length === 0 && entrypoint === undefined,
       volumes: serviceFlags.volumes ?? [],

@@ -7,6 +7,8 @@ import type { Manifest } from "../../../additions/deploy/manifest.ts";
 import type { Cli } from "../../cli.ts";
 import { planAnonymousVolumeRenewal } from "../../compose/anonymous_volumes.ts";
 import { runAttached } from "../../compose/attached.ts";
+import { builderOption } from "../../compose/builds/builder.ts";
+import { withFailureRecorded } from "../../compose/builds/cluster.ts";
 import { listContainers } from "../../compose/containers.ts";
 import { checkServices } from "../../compose/definition.ts";
 import {
@@ -27,7 +29,7 @@ import { awaitWorkloads } from "../../compose/readiness.ts";
 import { changeServices, checkServiceChange } from "../../compose/stop_start.ts";
 import { checkRemoval, isClaim, remove } from "../../compose/take_down.ts";
 import { findDefinedTarget, listObjects, projectExists, workloadKinds } from "../../compose/target.ts";
-import { prepareImages, pullOption } from "../../compose/up_images.ts";
+import { planImages, prepareImages, pullOption } from "../../compose/up_images.ts";
 import { serviceNamesIn } from "../../compose/workload_fields.ts";
 import { ExitError, UsageError } from "../../errors.ts";
 import { collect } from "../../flags.ts";
@@ -37,7 +39,6 @@ const unsupportedFlags = {
   "-t, --timeout <seconds>": "the cluster replaces the pods. Set stop_grace_period in the Compose file",
   "-w, --watch": "Wherry does not watch source files. Run up --build after a change",
   "--menu": "Wherry has no interactive menu",
-  "--quiet-build": "Docker prints the build's progress. Redirect standard error instead",
 };
 
 function parseScale(text: string, before: ReadonlyMap<string, number> | undefined): ReadonlyMap<string, number> {
@@ -68,6 +69,8 @@ function upCommand() {
     .option("--wait-timeout <seconds>", "How long --wait waits (default: no limit)", parseCount)
     .option("--build", "Build the images first (default: only those that are missing)")
     .option("--no-build", "Do not build images")
+    .addOption(builderOption)
+    .option("--quiet-build", "Print a build's log only if it fails")
     .addOption(pullOption)
     .option("--quiet-pull", "Do not print the progress of pulls")
     .option("--force-recreate", "Replace the pods even if nothing has changed")
@@ -175,11 +178,15 @@ export function define(cli: Cli) {
     );
     const resumption = { action: "resume", workloads: stopped, allow: flags.allow } as const;
     await checkServiceChange(cli, target, resumption);
+    const hosts = await reachableHosts(cli);
+    const imagePlan = await planImages(cli, hosts, deployment, { ...flags, pullsMissing: renewal !== undefined });
     if (flags.dryRun) {
       const { changes, notes } = await checkDeployment(cli, deployment, options);
       const trashed = renewal ? (await checkRemoval(cli, renewal)).changes.filter(({ object }) => isClaim(object)) : [];
       await printNotes();
       for (const note of notes) await cli.warn(`note: ${note}`);
+      for (const { service } of imagePlan.builds)
+        await cli.warn(`note: ${service} would be built, and replaced if its image changes`);
       for (const { object, action } of [...trashed, ...changes].filter(({ action }) => action !== "orphan"))
         await cli.print(`${object.kind} ${object.name}: ${action}`);
       return;
@@ -189,29 +196,27 @@ export function define(cli: Cli) {
       requestedServices.includes(name) ? flags.forceRecreate : flags.alwaysRecreateDeps,
     );
     const workloadsToRecreate = new Set([...workloadsOf(servicesToRecreate), ...workloadsWithNewVolumes]);
-    const prepare = async () => {
-      await printNotes();
-      const hosts = await reachableHosts(cli);
-      await prepareImages(cli, hosts, { project, services }, { ...flags, pullsMissing: renewal !== undefined });
-      for (const { container } of await outdatedContainers(hosts, await listContainers(cli, target)))
-        workloadsToRecreate.add(workloadOf(container) ?? "");
-    };
+    // Check first, so that a rejected deploy moves no tag and waits for no build.
+    const hasImageWork = imagePlan.pulls.length + imagePlan.builds.length > 0;
+    if (hasImageWork) await checkDeployment(cli, deployment, options);
+    await printNotes();
+    const prepared = await withFailureRecorded(cli, deployment, prepareImages(cli, deployment, imagePlan, flags));
     const start = async (signal?: AbortSignal) => {
       if (renewal !== undefined) {
-        await checkDeployment(cli, deployment, options);
-        await prepare();
+        await checkDeployment(cli, prepared, options);
         await remove(await composeContext(cli), renewal);
         await cli.warn(
           `note: the earlier anonymous volumes are in the trash: see wherry undelete --list -n ${target.namespace}`,
         );
       }
       const onPreviewed = async () => {
-        if (renewal === undefined) await prepare();
+        for (const { container } of await outdatedContainers(hosts, await listContainers(cli, target)))
+          workloadsToRecreate.add(workloadOf(container) ?? "");
         await changeServices(cli, target, resumption, signal);
       };
       const mustRecreate = ({ name }: Manifest) => workloadsToRecreate.has(name);
-      if (!(await applyDeployment(cli, deployment, { ...options, mustRecreate, onPreviewed, signal })))
-        throw new ExitError(1);
+      const { isOk } = await applyDeployment(cli, prepared, { ...options, mustRecreate, onPreviewed, signal });
+      if (!isOk) throw new ExitError(1);
     };
     if (flags.detach || flags.wait) {
       await start();

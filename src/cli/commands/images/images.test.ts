@@ -1,5 +1,6 @@
 import { expect, test } from "bun:test";
 import type { CommandRunner } from "../../../env/command_runner.ts";
+import { StatusError } from "../../../kinds/meta/status_error.ts";
 import { blobPathOf, classicFiles, digestOf, ociFiles, tarOf } from "../../../lib/images/archive.test_support.ts";
 import { readTar } from "../../../lib/tar.ts";
 import { type CliTestOptions, type Responder, wherry } from "../../cluster.test_support.ts";
@@ -297,4 +298,60 @@ test.each([
     files: { "/home/me/.kube/config": connectedKubeconfig, "/home/me/compose.yaml": compose },
   });
   expect([code, platforms]).toEqual([0, expected]);
+});
+
+/** Runs `compose build` on a laptop with Docker. The cluster responds to a build request with `response`. */
+async function composeBuild(service: object, response: Response | undefined, ...flags: string[]) {
+  const dockerBuilds: string[] = [];
+  const unused = () => Promise.reject(new Error("not used in this test"));
+  const run = async (line: string) => {
+    dockerBuilds.push(line);
+    return 0;
+  };
+  const { respond } = storedObjects({ "/api/v1/nodes/n1": { metadata: { name: "n1" } } });
+  const web = { build: { dockerfile_inline: "FROM base" }, ...service };
+  const { code, err } = await wherry(["compose", "build", ...flags], {
+    programs: fakeDockers([[/version'?$/, ""]]).programs,
+    hostInspector: { inspect: unused, run },
+    localFiles: {
+      ...{ write: unused, link: unused, removeLink: unused, makeDirectory: unused },
+      kindOf: async () => "directory",
+      async *walk() {},
+    },
+    respond: (request) => (request.path.startsWith("/wherry/v1/builds") ? response : respond(request)),
+    maxTimerMs: 1000,
+    environment,
+    files: {
+      "/home/me/.kube/config": connectedKubeconfig,
+      "/home/me/compose.yaml": JSON.stringify({ name: "shop", services: { web } }),
+    },
+  });
+  return { code, err, dockerBuilds };
+}
+
+const failedBuild = (reason: string) =>
+  new Response(`${JSON.stringify({ type: "done", outcome: { failure: { reason, message: reason } } })}\n`);
+
+test.each([
+  ["NoNode", {}, failedBuild("NoNode")],
+  ["BaseImageUnavailable", {}, failedBuild("BaseImageUnavailable")],
+  ["no right", {}, Response.json(new StatusError(403, "Forbidden", "no right").toStatus(), { status: 403 })],
+  ["too old", {}, undefined],
+  ["only Docker can set that tag", { image: "shop:2" }, undefined],
+  ["is a URL", { build: "https://git.example.com/shop.git" }, undefined],
+])("compose build uses the local Docker, and gives the reason: %s", async (reason, service, response) => {
+  expect(await composeBuild(service, response, "--no-cache")).toEqual({
+    code: 0,
+    err: expect.stringMatching(`note: the local Docker builds.*${reason}`),
+    dockerBuilds: [expect.stringContaining("'--no-cache'")],
+  });
+});
+
+test.each([
+  ["OutOfMemory", []],
+  ["StepFailed", []],
+  ["NoNode", ["--builder=cluster"]],
+])("compose build does not repeat a build locally after %s with %j", async (reason, flags) => {
+  const result = await composeBuild({}, failedBuild(reason), ...flags);
+  expect(result).toEqual({ code: 1, err: expect.stringContaining(`cannot build web: ${reason}`), dockerBuilds: [] });
 });

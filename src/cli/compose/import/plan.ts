@@ -106,7 +106,7 @@ export async function importedServices(cli: Cli, target: DefinedTarget, projectC
     services,
     containers,
     counts: replicaOverrides,
-    deployment: await planDeployment(cli, target, project, services),
+    deployment: await planDeployment(cli, target, project, services, { images: {} }),
   };
 }
 

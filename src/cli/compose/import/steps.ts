@@ -131,7 +131,7 @@ export async function startServices(
   { expected }: ImportRecord,
   { signal, allow, waitMs = startTimeoutMs }: ImportOptions,
 ): Promise<void> {
-  if (!(await applyDeployment(cli, deployment, { signal, allow, isQuiet: true })))
+  if (!(await applyDeployment(cli, deployment, { signal, allow, isQuiet: true })).isOk)
     throw new Error("a service did not start");
   await awaitWorkloads(cli, deployment.target, expected, {
     level: "healthy",

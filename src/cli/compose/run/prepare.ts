@@ -17,13 +17,20 @@ import type { Cli } from "../../cli.ts";
 import { ExitError, UsageError } from "../../errors.ts";
 import { dockerName, serviceSpec } from "../canonical_form.ts";
 import { listContainers } from "../containers.ts";
-import { applyDeployment, checkHost, manifestFilter, planDeployment } from "../deployment.ts";
+import {
+  applyDeployment,
+  type ComposeDeployment,
+  checkDeployment,
+  checkHost,
+  manifestFilter,
+  planDeployment,
+} from "../deployment.ts";
 import { localNodeName } from "../files.ts";
 import { allowHint, unconfirmedHazards } from "../hazards.ts";
 import { reachableHosts } from "../node_images.ts";
 import { awaitWorkloads, conditionLevels } from "../readiness.ts";
 import type { DefinedTarget } from "../target.ts";
-import { type ImageFlags, prepareImages } from "../up_images.ts";
+import { type ImageFlags, planImages, prepareImages } from "../up_images.ts";
 import type { ExtraMount } from "./pod.ts";
 
 export interface RunRequest extends ImageFlags {
@@ -41,15 +48,40 @@ const dependencyTimeoutMs = 3_600_000;
 
 export async function prepareRun(cli: Cli, target: DefinedTarget, project: Project, request: RunRequest) {
   const { service, allow } = request;
-  const name = objectName(service);
   const spec = serviceSpec(project, service);
   if (spec.network_mode?.startsWith("service:"))
     throw new Error(
       `${service} uses the network of another service, which a new pod cannot join. Use: wherry compose exec ${service}`,
     );
   const services = request.startsDependencies ? withDependencies(project, [service]) : [service];
-  const fullDeployment = await planDeployment(cli, target, project, services);
-  await checkHost(cli, fullDeployment);
+  const planned = await planDeployment(cli, target, project, services);
+  await checkHost(cli, planned);
+  const options = { prunes: request.prunes, allow };
+  let run = await planRun(cli, planned, request);
+  const imagePlan = await planImages(cli, await reachableHosts(cli), planned, request);
+  if (imagePlan.pulls.length + imagePlan.builds.length > 0) {
+    await checkDeployment(cli, run.deployment, options);
+    run = await planRun(cli, await prepareImages(cli, planned, imagePlan, request), request);
+  }
+  const { deployment, dependencies, ...pod } = run;
+  if (pod.ports.length < request.ports.length)
+    await cli.warn(
+      `note: no ports are published, as in Docker, because ${service} has no network that is not internal`,
+    );
+  const { isOk } = await applyDeployment(cli, deployment, { ...options, isQuiet: true });
+  if (!isOk) throw new ExitError(1);
+  for (const [dependency, condition] of Object.entries(dependencies)) {
+    const level = conditionLevels[condition] ?? "started";
+    await awaitWorkloads(cli, target, [dependency], { level, timeoutMs: dependencyTimeoutMs });
+  }
+  return pod;
+}
+
+/** Works out what to deploy and what the pod mounts, without changing anything. Throws if there is a hazard. */
+async function planRun(cli: Cli, fullDeployment: ComposeDeployment, request: RunRequest) {
+  const { target, project } = fullDeployment;
+  const { service, allow } = request;
+  const name = objectName(service);
   // Plan the deployment as `up` would, to find the PVCs that hold the service's data.
   const options = { only: manifestFilter(fullDeployment), prunes: request.prunes, allow };
   const { api } = await cli.session();
@@ -82,10 +114,6 @@ export async function prepareRun(cli: Cli, target: DefinedTarget, project: Proje
   // An egress policy exists only if all of the service's networks are internal. Docker publishes no ports for such a
   // service.
   const ports = networkPolicy !== undefined && isolates(networkPolicy.object, "Egress") ? [] : request.ports;
-  if (ports.length < request.ports.length)
-    await cli.warn(
-      `note: no ports are published, as in Docker, because ${service} has no network that is not internal`,
-    );
   const needsThisHost = request.volumes.some(({ type }) => type === "bind") || ports.some(hasHostIp);
   const node = needsThisHost ? await localNodeName(cli) : undefined;
   // Collect the project's mounts from both the Compose file and the record of the last deployment. The file omits
@@ -106,18 +134,10 @@ export async function prepareRun(cli: Cli, target: DefinedTarget, project: Proje
     kind.kind === "PersistentVolumeClaim"
       ? extraClaims.includes(name) || (uses(serviceWorkload.object, object) && !anonymousClaimNames.includes(name))
       : uses(serviceWorkload.object, object);
-  const deployment = { ...fullDeployment, workloads, alsoApplies: isNeeded };
-  const onPreviewed = async () => prepareImages(cli, await reachableHosts(cli), { project, services }, request);
-  const isOk = await applyDeployment(cli, deployment, { prunes: request.prunes, allow, onPreviewed, isQuiet: true });
-  if (!isOk) throw new ExitError(1);
-  for (const [dependency, condition] of Object.entries(
-    request.startsDependencies ? dependenciesOf(serviceWorkload.object) : {},
-  )) {
-    const level = conditionLevels[condition] ?? "started";
-    await awaitWorkloads(cli, target, [dependency], { level, timeoutMs: dependencyTimeoutMs });
-  }
   const remainingEmptyMounts = emptyMounts.filter(({ path }) => !requestedMounts.some((item) => item.path === path));
   return {
+    deployment: { ...fullDeployment, workloads, alsoApplies: isNeeded },
+    dependencies: request.startsDependencies ? dependenciesOf(serviceWorkload.object) : {},
     workload: workload.object,
     policy: networkPolicy?.object,
     mounts: [...remainingEmptyMounts, ...requestedMounts],

@@ -1,0 +1,18 @@
+import { fieldOf } from "../../lib/record.ts";
+import { tlsAnnotation } from "../wherry_api/networking/tls_annotation.ts";
+import type { Bundle } from "./bundle.ts";
+import { isKind, listAt } from "./record/workloads.ts";
+
+const maxUrls = 20;
+
+/** Returns a URL for each hostname of the bundle's Ingresses, or undefined if there is none. */
+export function urlsOf({ manifests }: Bundle): string[] | undefined {
+  const urls = manifests
+    .filter((manifest) => isKind(manifest, "Ingress"))
+    .flatMap(({ object }) => {
+      const hasTls = listAt(object, "spec", "tls").length > 0 || object.metadata?.annotations?.[tlsAnnotation];
+      const hosts = listAt(object, "spec", "rules").map((rule) => String(fieldOf(rule, "host") || "*"));
+      return hosts.filter((host) => !host.includes("*")).map((host) => `${hasTls ? "https" : "http"}://${host}`);
+    });
+  return urls.length === 0 ? undefined : [...new Set(urls)].slice(0, maxUrls);
+}

@@ -1,0 +1,85 @@
+/** Turns the flags of `wherry build` into a build. */
+import { BuildFailed } from "../../additions/builds/protocol.ts";
+import type { BuildSecret } from "../../additions/compose/service_builds.ts";
+import { type PreparedBuild, prepareBuild } from "../../additions/deploy/builds/prepare.ts";
+import type { Cli } from "../cli.ts";
+import { UsageError } from "../errors.ts";
+import { absolutePath, baseName } from "../path.ts";
+import { diskBuildFiles } from "./disk_files.ts";
+
+/** The values of `docker build`'s flags of the same names. Paths are relative to the working directory. */
+export interface BuildFlags {
+  readonly name?: string | undefined;
+  readonly file?: string | undefined;
+  readonly buildArg?: readonly string[] | undefined;
+  readonly target?: string | undefined;
+  readonly label?: readonly string[] | undefined;
+  /** False for `--no-cache`. */
+  readonly cache?: boolean | undefined;
+  readonly pull?: boolean | undefined;
+  readonly secret?: readonly string[] | undefined;
+  readonly buildContext?: readonly string[] | undefined;
+}
+
+export async function buildFromFlags(cli: Cli, contextPath: string, flags: BuildFlags): Promise<PreparedBuild> {
+  const { workingDirectory, environment } = cli.env;
+  const context = absolutePath(workingDirectory, contextPath);
+  const build = {
+    context,
+    dockerfile: flags.file && absolutePath(workingDirectory, flags.file),
+    args: buildArguments(flags.buildArg, environment),
+    target: flags.target,
+    labels: flags.label && Object.fromEntries(flags.label.map(splitPair).map(([name, value = ""]) => [name, value])),
+    no_cache: flags.cache === false,
+    pull: flags.pull,
+    additional_contexts: Object.fromEntries((flags.buildContext ?? []).map((text) => parseContext(cli, text))),
+  };
+  const secrets = (flags.secret ?? []).map((text) => parseSecret(cli, text));
+  try {
+    return await prepareBuild(diskBuildFiles(cli), flags.name ?? defaultName(context), { build, secrets });
+  } catch (error) {
+    const isUsage = error instanceof BuildFailed && /^(invalid build|the build context)/.test(error.message);
+    throw isUsage ? new UsageError(error.message) : error;
+  }
+}
+
+/** As in Docker, an argument without a value comes from the environment, and is omitted if it is not set there. */
+export function buildArguments(
+  pairs: readonly string[] | undefined,
+  environment: Readonly<Record<string, string | undefined>>,
+): Record<string, string> {
+  const entries = (pairs ?? []).map(splitPair).map(([name, value = environment[name]]) => [name, value]);
+  return Object.fromEntries(entries.filter(([, value]) => value !== undefined));
+}
+
+/** Turns a directory's name into a valid image name: "My App" becomes "my-app". */
+function defaultName(directory: string): string {
+  const words = baseName(directory)
+    .toLowerCase()
+    .match(/[a-z0-9]+/g);
+  return words?.join("-") ?? "app";
+}
+
+function splitPair(text: string): [name: string, value: string | undefined] {
+  const equals = text.indexOf("=");
+  return equals < 0 ? [text, undefined] : [text.slice(0, equals), text.slice(equals + 1)];
+}
+
+function parseContext({ env }: Cli, text: string): [name: string, source: string] {
+  const [name, source = ""] = splitPair(text);
+  if (source.startsWith("docker-image://")) return [name, source];
+  if (source !== "" && !/^([\w-]+:\/\/|git@)/.test(source)) return [name, absolutePath(env.workingDirectory, source)];
+  throw new UsageError(`invalid --build-context "${text}": use NAME=DIRECTORY or NAME=docker-image://IMAGE`);
+}
+
+function parseSecret({ env }: Cli, text: string): BuildSecret {
+  const { id, type, src, source = src, env: variable, ...unknown } = Object.fromEntries(text.split(",").map(splitPair));
+  if (id === undefined || Object.keys(unknown).length > 0 || ![undefined, "file", "env"].includes(type))
+    throw new UsageError("invalid --secret: use id=NAME,src=FILE or id=NAME,env=VARIABLE");
+  const isVariable = type === undefined ? source === undefined && id in env.environment : type === "env";
+  if (variable === undefined && !isVariable) return { id, file: absolutePath(env.workingDirectory, source ?? id) };
+  const name = variable ?? source ?? id;
+  const value = env.environment[name];
+  if (value === undefined) throw new UsageError(`the variable ${name} for the secret "${id}" is not set`);
+  return { id, value };
+}

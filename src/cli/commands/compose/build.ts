@@ -1,0 +1,52 @@
+import { withDependencies } from "../../../additions/compose/selection.ts";
+import { buildArguments } from "../../builds/build_flags.ts";
+import type { Cli } from "../../cli.ts";
+import { buildAndRecord, builderOption } from "../../compose/builds/builder.ts";
+import { withBaseBuilds } from "../../compose/builds/selection.ts";
+import { checkOwnNamespace, planDeployment } from "../../compose/deployment.ts";
+import { composeCommand } from "../../compose/project_flags.ts";
+import { findDefinedTarget } from "../../compose/target.ts";
+import { collect } from "../../flags.ts";
+
+const unsupportedFlags = {
+  "--push": "images reach the nodes without a registry. To publish one, use --builder local and docker push",
+  "-m, --memory <bytes>": "each node limits its builds. Start the node with --build-memory",
+  "--ssh <key>": "builds cannot use your SSH agent. Pass a key in build.secrets",
+  "--check": "Wherry does not lint Dockerfiles. Use docker build --check",
+  "--print": "Wherry does not use Bake. To see the build sections, run wherry compose config",
+  "--provenance [value]": "built images have no attestations",
+  "--sbom [value]": "built images have no attestations",
+};
+
+export function define(cli: Cli) {
+  return composeCommand("Build the services' images. The next up replaces the outdated containers", unsupportedFlags)
+    .argument("[service...]", "Services to build (default: all)")
+    .option("--build-arg <name=value>", "Value for an ARG; repeatable", collect)
+    .option("--no-cache", "Run every step again")
+    .option("--pull", "Download the newest versions of the base images")
+    .option("--with-dependencies", "Also build the services' dependencies")
+    .option("-q, --quiet", "Print the log only if a build fails")
+    .addOption(builderOption)
+    .addHelpText("after", "\nExample:\n  wherry compose build && wherry compose up -d")
+    .action(async (serviceArguments, flags) => {
+      const target = await findDefinedTarget(cli, flags);
+      const project = await target.definition.enabled(serviceArguments);
+      const requested = serviceArguments.length > 0 ? serviceArguments : Object.keys(project.services);
+      const services = flags.withDependencies ? withDependencies(project, requested) : requested;
+      const deployment = await planDeployment(cli, target, project, services, { isLenient: true });
+      const builds = withBaseBuilds(deployment.composed.builds, services).map(({ build, ...service }) => ({
+        ...service,
+        build: {
+          ...build,
+          args: { ...build.args, ...buildArguments(flags.buildArg, project.environment) },
+          no_cache: !flags.cache || build.no_cache,
+          pull: flags.pull ?? build.pull,
+        },
+      }));
+      if (builds.length === 0) return cli.warn("warning: no services to build");
+      await checkOwnNamespace(cli, target);
+      for (const note of deployment.composed.notes.filter((text) => /\.build\b|^the variable /.test(text)))
+        await cli.warn(`note: ${note}`);
+      await buildAndRecord(cli, deployment, builds, { builder: flags.builder, quietBuild: flags.quiet });
+    });
+}

@@ -1,0 +1,85 @@
+/** Builds for the Compose commands: in the cluster if that is possible, and otherwise with the local Docker. */
+import { Option } from "@commander-js/extra-typings";
+import { BuildFailed } from "../../../additions/builds/protocol.ts";
+import type { ServiceBuild } from "../../../additions/compose/service_builds.ts";
+import type { BuiltServices } from "../../../additions/deploy/builds/build_services.ts";
+import { remoteContextOf } from "../../../additions/deploy/builds/prepare.ts";
+import { StatusError } from "../../../kinds/meta/status_error.ts";
+import type { Cli } from "../../cli.ts";
+import type { ComposeDeployment } from "../deployment.ts";
+import { buildInCluster } from "./cluster.ts";
+import { recordBuilds } from "./history.ts";
+import { buildWithLocalDocker, canBuildLocally } from "./local_docker.ts";
+
+export const builderOption = new Option(
+  "--builder <name>",
+  "Build in the cluster or with the local Docker (default: the cluster, if it can and no service sets image)",
+).choices(["cluster", "local"] as const);
+
+export interface BuilderFlags {
+  readonly builder?: "cluster" | "local" | undefined;
+  readonly quietBuild?: boolean | undefined;
+}
+
+/** Builds the images, and records them for later commands. Returns the log if the cluster has built them. */
+export async function buildAndRecord(
+  cli: Cli,
+  deployment: ComposeDeployment,
+  builds: readonly ServiceBuild[],
+  flags: BuilderFlags,
+): Promise<string | undefined> {
+  const built = await tryCluster(cli, deployment, builds, flags);
+  if (built === undefined) await buildWithLocalDocker(cli, builds, flags.quietBuild);
+  await recordBuilds((await cli.session()).api, deployment.target, builds, built?.images ?? {});
+  for (const { service, image } of flags.quietBuild ? [] : builds)
+    await cli.warn(` Image ${built?.images[service]?.image ?? image} Built`);
+  return built?.log;
+}
+
+/** Returns undefined if the local Docker should build instead. */
+async function tryCluster(
+  cli: Cli,
+  deployment: ComposeDeployment,
+  builds: readonly ServiceBuild[],
+  { builder, quietBuild }: BuilderFlags,
+): Promise<BuiltServices | undefined> {
+  const switchesToDocker = async (reason: string | undefined) => {
+    if (builder === "cluster" || reason === undefined || !(await canBuildLocally(cli))) return false;
+    await cli.warn(`note: the local Docker builds, without the cluster's memory limit, because ${reason}`);
+    return true;
+  };
+  if (builder === "local" || (await switchesToDocker(reasonInFiles(deployment, builds)))) return undefined;
+  if (builder === undefined && !quietBuild)
+    await cli.warn(
+      `note: building in the cluster, which does not set Docker tags such as ${builds[0]?.image}. To use the local Docker, add --builder local`,
+    );
+  try {
+    return await buildInCluster(cli, deployment, builds, quietBuild);
+  } catch (error) {
+    if (await switchesToDocker(reasonInError(error))) return undefined;
+    throw error;
+  }
+}
+
+function reasonInFiles({ project, images }: ComposeDeployment, builds: readonly ServiceBuild[]): string | undefined {
+  const remote = builds.find((build) => remoteContextOf(build) !== undefined);
+  if (remote !== undefined) return `a context of ${remote.service} is a URL`;
+  // A script may push or run the tag, unless the service has already been moved to the cluster's builder.
+  const named = builds.find(({ service }) => project.services[service]?.image && images[service] === undefined);
+  return (
+    named &&
+    `${named.service} has image: ${named.image}, and only Docker can set that tag. If you do not need the tag, add --builder cluster`
+  );
+}
+
+/** Returns undefined for a failed step or an exceeded limit. A build without limits could then take the node down. */
+function reasonInError(error: unknown): string | undefined {
+  if (error instanceof BuildFailed) {
+    // The user's Docker may have the base image, or a login for its registry.
+    const mayWorkLocally = ["NoNode", "ContextTooLarge", "BaseImageUnavailable"].includes(error.failure.reason);
+    return mayWorkLocally ? `the cluster ${error.message}` : undefined;
+  }
+  if (!(error instanceof StatusError)) return undefined;
+  if (error.code === 404 || error.code === 405) return "the server is too old to build. Upgrade it with wherry upgrade";
+  return [400, 403, 413].includes(error.code) ? `the cluster rejected the build: ${error.message}` : undefined;
+}

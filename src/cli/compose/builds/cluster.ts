@@ -1,0 +1,49 @@
+/** Builds a project's services in the cluster, from the user's disk. */
+import type { ServiceBuild } from "../../../additions/compose/service_builds.ts";
+import {
+  type BuiltServices,
+  buildServices,
+  ServiceBuildFailed,
+} from "../../../additions/deploy/builds/build_services.ts";
+import { recordFailedBuild } from "../../../additions/deploy/releases/recorder.ts";
+import { diskBuildFiles } from "../../builds/disk_files.ts";
+import { archiveWithProgress, showBuildEvent } from "../../builds/show_build.ts";
+import type { Cli } from "../../cli.ts";
+import { deployContext } from "../../deploy_context.ts";
+import type { ComposeDeployment } from "../deployment.ts";
+
+/** With `isQuiet`, the log is printed only if a build fails. */
+export async function buildInCluster(
+  cli: Cli,
+  { bundle, composed, images }: ComposeDeployment,
+  builds: readonly ServiceBuild[],
+  isQuiet = false,
+): Promise<BuiltServices> {
+  // The project's other images may be the base images of these builds.
+  const existingImages = { ...images };
+  for (const { service } of builds) delete existingImages[service];
+  try {
+    return await buildServices(await deployContext(cli), {
+      bundle,
+      builds: [...builds, ...composed.builds.filter(({ service }) => Object.hasOwn(existingImages, service))],
+      existingImages,
+      files: diskBuildFiles(cli),
+      archiveOf: ({ context }) => (isQuiet ? context.archive() : archiveWithProgress(cli, context)),
+      onEvent: (event, { context }) => (isQuiet ? undefined : showBuildEvent(cli, event, context)),
+    });
+  } catch (error) {
+    if (isQuiet && error instanceof ServiceBuildFailed) await cli.env.terminal.writeError(error.log);
+    throw error;
+  }
+}
+
+/** Awaits the builds of a deploy. If one of them fails, the deploy is recorded as a failed release. */
+export async function withFailureRecorded<T>(cli: Cli, { bundle }: ComposeDeployment, work: Promise<T>): Promise<T> {
+  try {
+    return await work;
+  } catch (error) {
+    if (error instanceof ServiceBuildFailed && error.failure.reason !== "Superseded")
+      await recordFailedBuild(await deployContext(cli), bundle, { via: "cli", buildLog: error.log });
+    throw error;
+  }
+}

@@ -1,0 +1,95 @@
+/** Builds a project's images with the user's Docker, and copies them to the nodes. */
+
+import type { BuildSecret, ServiceBuild } from "../../../additions/compose/service_builds.ts";
+import { isLocalContext } from "../../../additions/compose/short_syntax.ts";
+import { servicePrefix } from "../../../additions/deploy/builds/prepare.ts";
+import { goArchitecture } from "../../../lib/images/platform.ts";
+import type { Cli } from "../../cli.ts";
+import { type DockerHost, nodeDockerHosts, shellDockerHost } from "../../images/docker_hosts.ts";
+import { describeDaemon } from "../../images/load_archive.ts";
+import { type PushResult, pushImage } from "../../images/push_image.ts";
+import { shellQuote } from "../../ssh.ts";
+import { dockerOutput, reachableHosts } from "../node_images.ts";
+
+/**
+ * Returns the `docker build --platform` flags needed to build for the nodes. Returns no flags if the local Docker
+ * already has the architecture of a node, or if DOCKER_DEFAULT_PLATFORM is set.
+ */
+async function platformFlags(cli: Cli, nodes: readonly DockerHost[]): Promise<string[]> {
+  if (nodes.length === 0 || cli.env.environment.DOCKER_DEFAULT_PLATFORM) return [];
+  const architectures: string[] = [];
+  for (const host of [shellDockerHost(cli), ...nodes])
+    architectures.push(goArchitecture((await describeDaemon(host)).architecture));
+  const [local = "", ...nodeArchitectures] = architectures;
+  return nodeArchitectures.includes(local) ? [] : ["--platform", `linux/${nodeArchitectures[0]}`];
+}
+
+/** Whether this host has a running Docker, and can reach the nodes' Docker. */
+export async function canBuildLocally(cli: Cli): Promise<boolean> {
+  try {
+    await dockerOutput(cli, shellDockerHost(cli).docker(["version"]), "reach Docker");
+  } catch {
+    return false;
+  }
+  return (await reachableHosts(cli)).length > 0;
+}
+
+/** Passes a secret by reference, because other users of the host can read a command line. */
+function secretFlags(cli: Cli, secret: BuildSecret): string[] {
+  if ("file" in secret) return ["--secret", `id=${secret.id},src=${secret.file}`];
+  if ("problem" in secret) throw new Error(`the build secret ${secret.id} has no value: ${secret.problem}`);
+  const [variable] = Object.entries(cli.env.environment).find(([, value]) => value === secret.value) ?? [];
+  if (variable !== undefined) return ["--secret", `id=${secret.id},env=${variable}`];
+  throw new Error(
+    `the local Docker cannot read the build secret ${secret.id}, because its variable is not set in the shell. Export the variable, or add --builder cluster`,
+  );
+}
+
+/** Converts a `build` section to the arguments of `docker build`. */
+function dockerArguments(cli: Cli, { build, secrets }: ServiceBuild, allBuilds: readonly ServiceBuild[]): string[] {
+  const { context, dockerfile, target } = build;
+  // Compose's dockerfile is relative to the build context, but `docker build --file` is not.
+  const isRelative = dockerfile !== undefined && !dockerfile.startsWith("/") && isLocalContext(context);
+  const path = isRelative ? `${context}/${dockerfile}` : dockerfile;
+  const file = build.dockerfile_inline === undefined ? path : "-";
+  const contexts = Object.entries(build.additional_contexts ?? {}).map(([name, source]) => {
+    const base = allBuilds.find(({ service }) => source === servicePrefix + service);
+    return [name, base === undefined ? source : `docker-image://${base.image}`];
+  });
+  const repeated = (flag: string, pairs: readonly unknown[][]) => pairs.flatMap((pair) => [flag, pair.join("=")]);
+  return [
+    ...(file === undefined ? [] : ["--file", file]),
+    ...(target === undefined ? [] : ["--target", target]),
+    ...repeated("--build-arg", Object.entries(build.args ?? {})),
+    ...repeated("--label", Object.entries(build.labels ?? {})),
+    ...repeated("--build-context", contexts),
+    ...secrets.flatMap((secret) => secretFlags(cli, secret)),
+    ...(build.no_cache ? ["--no-cache"] : []),
+    ...(build.pull ? ["--pull"] : []),
+    context,
+  ];
+}
+
+/** Builds the images in the given order, and pushes the missing layers to the nodes. */
+export async function buildWithLocalDocker(
+  cli: Cli,
+  builds: readonly ServiceBuild[],
+  isQuiet = false,
+): Promise<ReadonlyMap<string, PushResult>> {
+  const built = new Map<string, PushResult>();
+  const hosts = builds.length === 0 ? [] : await nodeDockerHosts(cli);
+  const commonFlags = [...(await platformFlags(cli, hosts)), ...(isQuiet ? ["--quiet"] : [])];
+  for (const service of builds) {
+    const { image, build } = service;
+    const argv = ["docker", "build", "--tag", image, ...commonFlags, ...dockerArguments(cli, service, builds)];
+    const input = build.dockerfile_inline === undefined ? "" : `printf %s ${shellQuote(build.dockerfile_inline)} | `;
+    // Disable build attestations. They differ in every build, so an unchanged image would get a new ID in Docker's
+    // containerd image store.
+    const isConfigured = cli.env.environment.BUILDX_NO_DEFAULT_ATTESTATIONS !== undefined;
+    const prefix = isConfigured ? "" : "BUILDX_NO_DEFAULT_ATTESTATIONS=1 ";
+    const code = await cli.env.hostInspector.run(input + prefix + argv.map(shellQuote).join(" "));
+    if (code !== 0) throw new Error(`cannot build ${image}: docker build exited with code ${code}`);
+    built.set(image, await pushImage(cli, image, hosts));
+  }
+  return built;
+}

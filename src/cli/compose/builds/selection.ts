@@ -1,0 +1,26 @@
+/** Selects the builds that a command needs. Pure. */
+import type { Project } from "../../../additions/compose/project.ts";
+import { type ServiceBuild, serviceBuilds } from "../../../additions/compose/service_builds.ts";
+import { servicePrefix } from "../../../additions/deploy/builds/prepare.ts";
+import { serviceSpec } from "../canonical_form.ts";
+
+/** The builds of the project's enabled services. */
+export function buildsOf(project: Project): ServiceBuild[] {
+  const specs = new Map(Object.keys(project.services).map((service) => [service, serviceSpec(project, service)]));
+  return serviceBuilds({ project, specs });
+}
+
+/** Returns the builds of `services`, each after the builds that its `service:` contexts name. */
+export function withBaseBuilds(builds: readonly ServiceBuild[], services: readonly string[]): ServiceBuild[] {
+  const unvisited = new Map(builds.map((build) => [build.service, build]));
+  const visit = (service: string): ServiceBuild[] => {
+    const found = unvisited.get(service);
+    if (found === undefined) return [];
+    unvisited.delete(service);
+    const bases = Object.values(found.build.additional_contexts ?? {})
+      .filter((source) => source.startsWith(servicePrefix))
+      .flatMap((source) => visit(source.slice(servicePrefix.length)));
+    return [...bases, found];
+  };
+  return services.flatMap(visit);
+}

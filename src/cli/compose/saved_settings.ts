@@ -1,0 +1,79 @@
+/**
+ * The flags of `wherry deploy` that later commands reuse. They are stored in a Secret that is one of the project's
+ * objects, so a rollback restores them together with the services.
+ */
+import { z } from "zod";
+import { type ComposedObject, projectLabel } from "../../additions/compose/context.ts";
+import { objectName } from "../../additions/compose/names.ts";
+import type { ProjectName } from "../../additions/deploy/generated_values.ts";
+import { undefinedIfHidden } from "../../additions/deploy/record/store.ts";
+import { readContent } from "../../additions/deploy/releases/content.ts";
+import { readReleases } from "../../additions/deploy/releases/ledger.ts";
+import { type RestClient, resourcePath } from "../../client/rest/api_connection.ts";
+import { findObject, readAnyList } from "../../client/rest/object.ts";
+import { secretKind } from "../../kinds/core/secret.ts";
+import { fieldOf } from "../../lib/record.ts";
+
+const SavedSettings = z.object({
+  host: z.string().optional(),
+  port: z.int().optional(),
+  tls: z.enum(["auto", "internal"]).optional(),
+  variables: z.record(z.string(), z.string()),
+  /** True if the variables came from --env-file, which replaces .env as it does in Docker Compose. */
+  ignoresDotEnv: z.boolean().optional(),
+  /** The paths of --file, relative to the deployed directory. */
+  files: z.array(z.string()).optional(),
+  profiles: z.array(z.string()).optional(),
+  isDockerfileApp: z.boolean().optional(),
+  /** The absolute paths from which the app has been deployed. */
+  directories: z.array(z.string()),
+});
+export type SavedSettings = z.infer<typeof SavedSettings>;
+
+const settingsLabel = "wherry.io/settings";
+const settingsKey = "settings.json";
+const secretName = (project: string) => `wherry-settings-${objectName(project)}`;
+
+export const settingsSecret = (project: string, settings: SavedSettings): ComposedObject => ({
+  apiVersion: "v1",
+  kind: "Secret",
+  metadata: { name: secretName(project), labels: { [projectLabel]: objectName(project), [settingsLabel]: "true" } },
+  // Parsing puts the keys in the schema's order, so that equal settings give an unchanged Secret.
+  data: { [settingsKey]: Buffer.from(JSON.stringify(SavedSettings.parse(settings))).toString("base64") },
+});
+
+function settingsIn(secret: unknown): SavedSettings | undefined {
+  try {
+    const json = Buffer.from(String(fieldOf(secret, "data", settingsKey)), "base64").toString();
+    return SavedSettings.parse(JSON.parse(json));
+  } catch {
+    return undefined;
+  }
+}
+
+/** Returns undefined if `wherry deploy` has not deployed the project, or if the user may not read Secrets. */
+export async function readSettings(api: RestClient, { name, namespace }: ProjectName) {
+  const secret = await findObject(api, resourcePath(secretKind, namespace, secretName(name))).catch(undefinedIfHidden);
+  if (secret === undefined) return settingsOfLastRelease(api, { name, namespace }).catch(undefinedIfHidden);
+  const settings = settingsIn(secret);
+  if (settings !== undefined) return settings;
+  throw new Error(
+    `the saved domain and variables of ${name} are damaged. To use those of its last release, run: wherry delete secret ${secretName(name)} -n ${namespace}`,
+  );
+}
+
+/** `down` deletes the Secret. The releases stay as long as the project has data, which may need a saved password. */
+async function settingsOfLastRelease(api: RestClient, project: ProjectName): Promise<SavedSettings | undefined> {
+  const id = { type: "compose", ...project } as const;
+  const release = (await readReleases(api, id)).find(({ isSaved }) => isSaved);
+  const content = release && (await readContent(api, id, release.number));
+  return settingsIn(content?.objects.find(({ metadata }) => metadata.name === secretName(project.name)));
+}
+
+/** Lists the apps that were deployed from the directory. If `namespace` is undefined, searches all namespaces. */
+export async function appsFrom(api: RestClient, directory: string, namespace?: string): Promise<ProjectName[]> {
+  const list = await readAnyList(api, secretKind, namespace, { labelSelector: settingsLabel }).catch(undefinedIfHidden);
+  return (list?.items ?? [])
+    .filter((secret) => settingsIn(secret)?.directories.includes(directory))
+    .map(({ metadata }) => ({ name: metadata?.labels?.[projectLabel] ?? "", namespace: metadata?.namespace ?? "" }));
+}

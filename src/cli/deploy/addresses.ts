@@ -1,0 +1,28 @@
+/** Prints where a deployed app can be reached. */
+import type { Bundle } from "../../additions/deploy/bundle.ts";
+import { undefinedIfHidden } from "../../additions/deploy/record/store.ts";
+import { isKind } from "../../additions/deploy/record/workloads.ts";
+import { urlsOf } from "../../additions/deploy/urls.ts";
+import { tlsAnnotation } from "../../additions/wherry_api/networking/tls_annotation.ts";
+import { readObject } from "../../client/rest/object.ts";
+import { serviceKind } from "../../kinds/core/service.ts";
+import { fieldOf } from "../../lib/record.ts";
+import type { Cli } from "../cli.ts";
+
+export async function printAddresses(cli: Cli, bundle: Bundle): Promise<void> {
+  const { api } = await cli.session();
+  for (const manifest of bundle.manifests) {
+    const { name, namespace, object } = manifest;
+    if (isKind(manifest, "Ingress") && object.metadata?.annotations?.[tlsAnnotation] === "auto")
+      await cli.warn(
+        `note: a certificate is issued once the domain resolves to the cluster. To check it, run: wherry describe ingress ${name} -n ${namespace}`,
+      );
+    if (!isKind(manifest, "Service") || fieldOf(object, "spec", "type") !== "LoadBalancer") continue;
+    const service = await readObject(api, serviceKind, namespace, name).catch(undefinedIfHidden);
+    const address = service?.status.loadBalancer?.ingress?.[0]?.ip;
+    // A published port need not speak HTTP, so it gets no URL.
+    for (const { port, protocol = "TCP" } of (address && service?.spec.ports) || [])
+      await cli.print(`${address}:${port}${protocol === "TCP" ? "" : `/${protocol.toLowerCase()}`}`);
+  }
+  for (const url of urlsOf(bundle) ?? []) await cli.print(url);
+}

@@ -1,0 +1,62 @@
+/** Finds out what `wherry deploy` should deploy from a directory. */
+import { posix } from "node:path";
+import { DeployError } from "../../additions/deploy/context.ts";
+import { type FileTree, limits, type TreeFile } from "../../additions/deploy/read/input.ts";
+import { type Selection, selectInput } from "../../additions/deploy/read/select.ts";
+import type { Cli } from "../cli.ts";
+import { UsageError } from "../errors.ts";
+import { absolutePath } from "../path.ts";
+import { readNamedFile } from "../read_file.ts";
+
+export interface Detected extends Selection {
+  readonly tree: FileTree;
+}
+
+export interface Hints {
+  /** Files or directories, relative to the deployed directory. */
+  readonly files?: readonly string[] | undefined;
+  readonly isDockerfileApp?: boolean | undefined;
+}
+
+const projectFilePattern = /^([Dd]ockerfile|(docker-)?compose(\.override)?\.ya?ml)$/;
+
+/**
+ * Prefers a Compose file, then a Dockerfile, then manifests. Subdirectories are searched only for manifests, because an
+ * app's source tree can be very large. Throws if `isDockerfileApp` is set and the files are of another kind.
+ */
+export async function detect(cli: Cli, directory: string, { files = [], isDockerfileApp }: Hints): Promise<Detected> {
+  const paths = files.length > 0 ? files : [""];
+  const type = isDockerfileApp === undefined ? undefined : "compose";
+  const select = (tree: FileTree) => ({ ...selectInput({ files: tree, paths: files, type, isDockerfileApp }), tree });
+  const projectFiles = await readCandidates(cli, directory, paths, false);
+  if ([...projectFiles.keys()].some((path) => projectFilePattern.test(posix.basename(path))))
+    return select(projectFiles);
+  const tree = await readCandidates(cli, directory, paths, true);
+  if (tree.size > 0) return select(tree);
+  throw new DeployError(
+    `there is no Compose file, Dockerfile or manifest in ${absolutePath(directory, paths[0] ?? "")}`,
+  );
+}
+
+async function readCandidates({ env }: Cli, directory: string, paths: readonly string[], isRecursive: boolean) {
+  const tree = new Map<string, TreeFile>();
+  let totalBytes = 0;
+  const add = async (path: string) => {
+    const bytes = await readNamedFile(env.disk, absolutePath(directory, path));
+    totalBytes += bytes.length;
+    tree.set(path, { bytes });
+    if (totalBytes > limits.treeBytes || tree.size > limits.files)
+      throw new UsageError(`${directory} has too much YAML and JSON to search. Name the files to deploy with -f`);
+  };
+  const shouldEnter = (path: string) => path === "" || (isRecursive && !/(^|\/)(\.|node_modules$)/.test(path));
+  const candidatePattern = isRecursive ? /\.(ya?ml|json)$/i : projectFilePattern;
+  for (const path of paths) {
+    const root = absolutePath(directory, path);
+    if ((await env.files.kindOf(root)) !== "directory") await add(path);
+    else
+      for await (const entry of env.files.walk(`${root}/`, shouldEnter))
+        if (candidatePattern.test(entry.path) && (await env.files.kindOf(`${root}/${entry.path}`)) === "file")
+          await add(posix.join(path, entry.path));
+  }
+  return tree;
+}

@@ -1,0 +1,133 @@
+/** Reads a Compose project or a Dockerfile app for `wherry deploy`, and finds the app that it updates. */
+import type { BuiltImages } from "../../additions/compose/context.ts";
+import { dockerfileProject } from "../../additions/compose/dockerfile_app.ts";
+import { normalisedProjectName } from "../../additions/compose/namespace.ts";
+import { readRecord } from "../../additions/deploy/record/store.ts";
+import type { Cli } from "../cli.ts";
+import {
+  checkedProjectName,
+  type Definition,
+  defaultNames,
+  findSources,
+  noFileError,
+  type ProjectSources,
+  readDefinition,
+  readForLookup,
+} from "../compose/definition.ts";
+import { appsFrom, readSettings, type SavedSettings } from "../compose/saved_settings.ts";
+import {
+  type DefinedTarget,
+  locate,
+  noteOverriddenVariables,
+  projectExists,
+  type Target,
+  withGeneratedValues,
+} from "../compose/target.ts";
+import { UsageError } from "../errors.ts";
+import { absolutePath, baseName, directoryOf } from "../path.ts";
+import { printableLines } from "../sources/source_details.ts";
+import { type Detected, detect } from "./detect.ts";
+import { checkFlagsApply, type DeployRequest, mergeSettings, reusedSettings } from "./settings.ts";
+
+/** The files are read twice: for the app's name, and then with the settings that are saved under that name. */
+export async function findProject(cli: Cli, request: DeployRequest, firstDetected: Detected): Promise<DefinedTarget> {
+  const { api } = await cli.session();
+  const located = await locate(cli, await readWithoutSettings(cli, request, firstDetected));
+  const saved = await readSettings(api, located);
+  if (request.name === undefined && !saved?.directories.includes(request.directory))
+    await checkNameIsUnambiguous(cli, located, request.directory, saved);
+  const merged = mergeSettings(saved, request);
+  const detected = await detect(cli, request.directory, merged);
+  const settings = { ...merged, isDockerfileApp: detected.isDockerfileApp === true };
+  checkFlagsApply(settings, request);
+
+  const { name, namespace } = located;
+  const files = settings.isDockerfileApp ? undefined : await composeSources(cli, request, detected, settings);
+  const definition = files
+    ? await readDefinition(cli, files.sources, files.options, name)
+    : await dockerfileDefinition(cli, name, request.directory, detected, settings);
+  await cli.warn(`Deploying ${name} from ${definition.paths.map(baseName).join(", ")} to the namespace ${namespace}`);
+  const reused = reusedSettings(settings, request);
+  if (reused.length > 0) await cli.warn(printableLines(`Kept from the last deploy: ${reused.join(", ")}`));
+  for (const note of detected.notes) await cli.warn(`note: ${note}. To deploy other files, name them with -f`);
+  if (files !== undefined) await noteOverriddenVariables(cli, files, settings);
+  return withGeneratedValues(cli, { name, namespace, definition });
+}
+
+async function readWithoutSettings(cli: Cli, request: DeployRequest, detected: Detected): Promise<Definition> {
+  const settings = mergeSettings(undefined, request);
+  if (!detected.isDockerfileApp) return readForLookup(cli, await composeSources(cli, request, detected, settings));
+  const { directory } = request;
+  const name =
+    request.name === undefined ? normalisedProjectName(baseName(directory)) : checkedProjectName(request.name);
+  if (name === "") throw new UsageError(`the app cannot be named after ${directory}: choose a name with --name`);
+  return dockerfileDefinition(cli, name, directory, detected, settings);
+}
+
+/** Many directories are called "app", so a name alone must not decide which app is replaced. */
+async function checkNameIsUnambiguous(cli: Cli, target: Target, directory: string, saved: SavedSettings | undefined) {
+  const { name, namespace } = target;
+  const { api } = await cli.session();
+  const [earlier] = await appsFrom(api, directory, cli.flags.namespace);
+  if (earlier !== undefined)
+    throw new Error(
+      `nothing was changed, because this directory was deployed as ${earlier.name} in the namespace ${earlier.namespace}. To update that app, add --name ${earlier.name} -n ${earlier.namespace}. To deploy it as ${name} too, add --name ${name}`,
+    );
+  // The planner rejects a change to the app of a Git source, with better advice.
+  const record = await readRecord(api, { type: "compose", name, namespace });
+  if (record?.owner.type === "source" || !(await projectExists(cli, target))) return;
+  const origin = saved === undefined ? "with another command" : `from ${printableLines(saved.directories.join(", "))}`;
+  throw new Error(
+    `nothing was changed, because an app named ${name} was deployed ${origin}. If this is the same app, add --name ${name} once. Otherwise choose another name with --name`,
+  );
+}
+
+async function composeSources(
+  cli: Cli,
+  { directory, name }: DeployRequest,
+  { paths }: Detected,
+  settings: SavedSettings,
+): Promise<ProjectSources> {
+  // Leave the default files to Compose's own search, which also honours COMPOSE_FILE.
+  const isDefault = settings.files === undefined && defaultNames.includes(paths[0] ?? "");
+  const found = await findSources(
+    { ...cli, env: { ...cli.env, workingDirectory: directory } },
+    {
+      file: isDefault ? undefined : paths,
+      projectName: name,
+      profile: settings.profiles,
+      envFile: settings.ignoresDotEnv ? [] : undefined,
+    },
+  );
+  if (found === undefined) throw noFileError();
+  return { ...found, options: { ...found.options, settings } };
+}
+
+async function dockerfileDefinition(
+  cli: Cli,
+  name: string,
+  directory: string,
+  detected: Detected,
+  settings: SavedSettings,
+): Promise<Definition> {
+  const [relativePath = ""] = detected.paths;
+  const path = absolutePath(directory, relativePath);
+  const dockerfile = { path, text: new TextDecoder().decode(detected.tree.get(relativePath)?.bytes) };
+  const hasEnvFile = await cli.env.disk.exists(`${directoryOf(path)}/.env`);
+  const projectWith = (images: BuiltImages) => dockerfileProject({ ...settings, name, dockerfile, hasEnvFile, images });
+  const definition: Definition = {
+    name,
+    givenName: name,
+    overriddenName: undefined,
+    paths: [path],
+    texts: [],
+    generated: {},
+    settings,
+    projectWith,
+    fullProject: projectWith({}),
+    enabled: async () => definition.fullProject,
+    renamed: (other) => dockerfileDefinition(cli, other, directory, detected, settings),
+    withGenerated: async () => definition,
+  };
+  return definition;
+}

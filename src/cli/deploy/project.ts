@@ -1,0 +1,89 @@
+/** Checks, builds and applies a Compose project or a Dockerfile app for `wherry deploy`. */
+import type { BuiltImages } from "../../additions/compose/context.ts";
+import type { Preview } from "../../additions/deploy/preview.ts";
+import { readRecord } from "../../additions/deploy/record/store.ts";
+import type { Cli } from "../cli.ts";
+import { buildInCluster, withFailureRecorded } from "../compose/builds/cluster.ts";
+import { recordBuilds } from "../compose/builds/history.ts";
+import {
+  applyDeployment,
+  type ComposeDeployment,
+  checkDeployment,
+  checkHost,
+  planDeployment,
+} from "../compose/deployment.ts";
+import { warnOfDockerProject } from "../compose/import/docker_project.ts";
+import { type DefinedTarget, projectExists } from "../compose/target.ts";
+import { printableLines } from "../sources/source_details.ts";
+import { type AppliedApp, printChanges } from "./report.ts";
+import type { DeployRequest } from "./settings.ts";
+
+/** Returns undefined after a dry run. */
+export async function deployProject(
+  cli: Cli,
+  target: DefinedTarget,
+  request: DeployRequest,
+): Promise<AppliedApp | undefined> {
+  const options = { allow: request.allow, prunes: request.prunes };
+  // A dry run compares with the current images. A deploy ignores them, because their ports may be outdated.
+  const unbuilt = await planWith(cli, target, request.isDryRun ? undefined : {});
+  await checkHost(cli, unbuilt);
+  const preview = await checkDeployment(cli, unbuilt, options);
+  await checkNothingIsDropped(cli, target, request, preview);
+  await noteUnusedVariables(cli, unbuilt, request);
+  const { builds } = unbuilt.composed;
+  if (request.isDryRun) {
+    const buildNotes = builds.map(({ service }) => `${service} would be built, and replaced if its image changes`);
+    await printChanges(cli, { ...preview, notes: [...unbuilt.composed.notes, ...preview.notes, ...buildNotes] });
+    return undefined;
+  }
+  if (!(await projectExists(cli, target))) await warnOfDockerProject(cli, target.name);
+  const { images, log } = await withFailureRecorded(cli, unbuilt, buildInCluster(cli, unbuilt, builds));
+  const deployment = { ...(await planWith(cli, target, images)), buildLog: log || undefined };
+  for (const note of deployment.composed.notes) await cli.warn(`note: ${note}`);
+  const { api } = await cli.session();
+  const onPreviewed = () => recordBuilds(api, target, builds, images);
+  const result = await applyDeployment(cli, deployment, { ...options, onPreviewed });
+  return { name: target.name, bundle: deployment.bundle, result, variables: target.definition.settings?.variables };
+}
+
+async function planWith(cli: Cli, target: DefinedTarget, images: BuiltImages | undefined): Promise<ComposeDeployment> {
+  const project = await target.definition.enabled();
+  const plan = await planDeployment(cli, target, project, Object.keys(project.services), { images });
+  return { ...plan, bundle: { ...plan.bundle, overlapsVersions: true } };
+}
+
+/** The console and Git sources keep an app's domain and variables elsewhere, so they are not among the saved settings. */
+async function checkNothingIsDropped(cli: Cli, target: DefinedTarget, request: DeployRequest, { changes }: Preview) {
+  const { name, namespace, definition } = target;
+  const { host, variables = {}, isDockerfileApp } = definition.settings ?? {};
+  const { services = [] } = (await readRecord((await cli.session()).api, { type: "compose", name, namespace })) ?? {};
+  const ingressChanges = changes.filter(({ object }) => object.kind === "Ingress");
+  const losesAllRoutes = ingressChanges.length > 0 && ingressChanges.every(({ action }) => action === "delete");
+  const rejection = (text: string) =>
+    new Error(printableLines(`nothing was changed, because ${name} would lose ${text}`));
+  if (losesAllRoutes && host === undefined && request.host !== false) {
+    const domain = services.flatMap(({ routes }) => routes)[0]?.split("/")[0] ?? "DOMAIN";
+    throw rejection(`its domain. Keep it with --host ${domain}, or remove it with --no-host`);
+  }
+  const deployedVariables = services.find((service) => isDockerfileApp && service.name === "web")?.variables ?? [];
+  const lost = deployedVariables.filter((variable) => !(variable in variables || variable in request.variables));
+  if (lost.length > 0)
+    throw rejection(
+      `these variables: ${lost.join(", ")}. Set them with -e or --env-file, or remove them as in -e ${lost[0]}-`,
+    );
+}
+
+/** In a Compose project, a variable reaches a container only if the files refer to it. */
+async function noteUnusedVariables(cli: Cli, { target, composed }: ComposeDeployment, request: DeployRequest) {
+  const { texts, settings } = target.definition;
+  const isUsed = (name: string) =>
+    name.startsWith("COMPOSE_") ||
+    texts.some((text) => text.includes(name)) ||
+    composed.services.some(({ variables }) => name in variables);
+  const unused = Object.keys(request.variables).filter((name) => request.variables[name] !== null && !isUsed(name));
+  if (unused.length > 0 && !settings?.isDockerfileApp)
+    await cli.warn(
+      `note: the Compose file does not mention ${unused.join(", ")}. To pass a variable to a service, list it under environment`,
+    );
+}

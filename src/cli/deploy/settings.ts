@@ -1,0 +1,59 @@
+/** Combines the flags of `wherry deploy` with those that earlier deploys have saved. Pure. */
+import type { SavedSettings } from "../compose/saved_settings.ts";
+import { UsageError } from "../errors.ts";
+
+export interface DeployRequest {
+  /** An absolute path. */
+  readonly directory: string;
+  readonly name?: string | undefined;
+  /** Relative to `directory`. */
+  readonly files?: string[] | undefined;
+  /** False removes the setting, and undefined keeps it. */
+  readonly host?: string | false | undefined;
+  readonly port?: number | false | undefined;
+  readonly tls?: SavedSettings["tls"];
+  /** Null removes a variable. */
+  readonly variables: Readonly<Record<string, string | null>>;
+  readonly hasEnvFile: boolean;
+  readonly profiles?: string[] | undefined;
+  readonly allow?: readonly string[] | undefined;
+  readonly prunes?: boolean | undefined;
+  readonly isDryRun?: boolean | undefined;
+}
+
+const maxDirectories = 20;
+
+export function mergeSettings(saved: SavedSettings | undefined, request: DeployRequest): SavedSettings {
+  const variables = Object.entries({ ...saved?.variables, ...request.variables });
+  return {
+    host: (request.host ?? saved?.host) || undefined,
+    port: (request.port ?? saved?.port) || undefined,
+    tls: request.tls ?? saved?.tls,
+    variables: Object.fromEntries(variables.flatMap(([name, value]) => (value === null ? [] : [[name, value]]))),
+    ignoresDotEnv: request.hasEnvFile || saved?.ignoresDotEnv,
+    files: request.files ?? saved?.files,
+    profiles: request.profiles ?? saved?.profiles,
+    // Only --file changes the kind of app, so that a missing Compose file does not replace a project with one service.
+    isDockerfileApp: request.files === undefined ? saved?.isDockerfileApp : undefined,
+    directories: [...new Set([...(saved?.directories ?? []), request.directory])].slice(-maxDirectories),
+  };
+}
+
+/** Throws if a flag would have no effect. */
+export function checkFlagsApply({ host, isDockerfileApp }: SavedSettings, request: DeployRequest): void {
+  if (request.tls && !host) throw new UsageError("--tls applies to a domain: add one with --host");
+  if (request.port && !host && !isDockerfileApp)
+    throw new UsageError("--port applies to a domain: add one with --host, or publish the port in the Compose file");
+  if (request.profiles?.length && isDockerfileApp) throw new UsageError("--profile needs a Compose file");
+}
+
+/** Lists the settings that come from an earlier deploy, without the values of variables. */
+export function reusedSettings(settings: SavedSettings, request: DeployRequest): string[] {
+  const flags = { host: "--host", port: "--port", tls: "--tls", files: "--file", profiles: "--profile" };
+  const reusedFlags = (["host", "port", "tls", "files", "profiles"] as const)
+    .filter((key) => request[key] === undefined)
+    .flatMap((key) => [settings[key] ?? []].flat().map((value) => `${flags[key]} ${value}`));
+  const names = Object.keys(settings.variables).filter((name) => !Object.hasOwn(request.variables, name));
+  const variables = `the variable${names.length === 1 ? "" : "s"} ${names.join(", ")}`;
+  return names.length === 0 ? reusedFlags : [...reusedFlags, variables];
+}

@@ -1,0 +1,24 @@
+import { parseEnvFile } from "../additions/compose/env_file.ts";
+import type { Cli } from "./cli.ts";
+import { UsageError } from "./errors.ts";
+import { absolutePath } from "./path.ts";
+import { readNamedFile } from "./read_file.ts";
+
+/** Reads --env-file and --env, which takes precedence. A variable that should be removed is null. */
+export async function readVariableFlags(
+  { env }: Cli,
+  flags: { readonly envFile?: readonly string[] | undefined; readonly env?: readonly string[] | undefined },
+): Promise<Record<string, string | null>> {
+  const fromFiles: Record<string, string> = {};
+  for (const file of flags.envFile ?? []) {
+    const text = new TextDecoder().decode(await readNamedFile(env.disk, absolutePath(env.workingDirectory, file)));
+    Object.assign(fromFiles, parseEnvFile(text, file, {}, { earlier: fromFiles }));
+  }
+  const variables: Record<string, string | null> = fromFiles;
+  for (const pair of flags.env ?? []) {
+    const [, name, value] = /^([^=]+)(?:=(.*)|-)$/s.exec(pair) ?? [];
+    if (name === undefined) throw new UsageError("--env must be NAME=VALUE, or NAME- to remove a variable");
+    variables[name] = value ?? null;
+  }
+  return variables;
+}
