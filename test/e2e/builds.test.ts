@@ -2,12 +2,15 @@
  * Tests `wherry build` with real BuildKit. An agent builds, a server runs the images, and a third host stands for the
  * internet. Each build costs a few CPU-seconds, so one build checks several things.
  */
+
 import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { type ChildProcess, spawn } from "node:child_process";
 import { mkdir, readdir, symlink, utimes, writeFile } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { dockerdCommand, isDebian, pathForBuilds } from "../../scripts/docker_releases.ts";
 import { type CommandResult, eventually, must } from "./support/command.ts";
+import { composeBuildProject } from "./support/compose_build_project.ts";
+import { installedCompose } from "./support/docker_compose.ts";
 import { DockerInNamespace, TestNetwork } from "./support/docker_in_namespace.ts";
 import { executable } from "./support/node_under_test.ts";
 
@@ -15,6 +18,7 @@ setDefaultTimeout(600_000);
 
 const [serverIp, agentIp, outsideIp] = ["192.0.2.11", "192.0.2.12", "192.0.2.20"];
 const secret = "correct-horse-battery";
+const compose = await installedCompose();
 let network: TestNetwork;
 let server: DockerInNamespace;
 let agent: DockerInNamespace;
@@ -197,6 +201,37 @@ echo "= OOM score: $(cat /proc/self/oom_score_adj)"`,
     expect(stderr).toContain("error: Dockerfile line 1: cannot get the base image");
     expect(code).toBe(1);
   });
+
+  test.skipIf(compose === null)(
+    "deploys the same image that Docker Compose builds (needs Docker Compose)",
+    async () => {
+      const directory = await project("site", composeBuildProject);
+      await symlink("../keep.log", join(directory, "app/src/link"));
+      await writeFile(join(directory, "app/src/run.sh"), "true\n", { mode: 0o750 });
+      const plugins = JSON.stringify({ cliPluginsExtraDirs: pathForBuilds().split(":").slice(0, 1) });
+      const env = {
+        DOCKER_HOST: `unix://${agent.socket}`,
+        DOCKER_CONFIG: await project("docker", { "config.json": plugins }),
+      };
+      const reference = await agent.client(compose ?? "", ["build"], { cwd: directory, env, timeoutMs: 300_000 });
+      expect(reference).toMatchObject({ code: 0 });
+
+      const url = await wherry("deploy", directory, "--host=web=site.example.com", "--tls=internal");
+      const curl = ["curl", "-fksm5", "--noproxy", "*", "--resolve", `site.example.com:443:${serverIp}`, url];
+      expect(await eventually("the page", () => server.inside(...curl))).toBe(
+        "inline-dotenv|a b=$c|1.1||dotenv|default|dotenv!\n",
+      );
+      const contentsOf = async (image: string) => {
+        const script =
+          "find /out -exec stat -c '%N %F %a %u:%g' {} + | sort; find /out -type f -exec md5sum {} + | sort";
+        const format = "{{with .Config}}{{.Env}} {{.Cmd}} {{.ExposedPorts}} {{.Labels.team}}{{end}}";
+        const files = await docker(agent, "run", "--rm", "--network=none", image, "sh", "-c", script);
+        return files + (await docker(agent, "image", "inspect", "-f", format, image));
+      };
+      const image = await wherry("get", "deployment/web", "-n", "site", "-o", "jsonpath={..containers[0].image}");
+      expect(await contentsOf(image)).toBe(await contentsOf("site-web"));
+    },
+  );
 
   test("requires the right to build, which edit does not include", async () => {
     await wherry("create", "rolebinding", "edit", "--clusterrole=edit", "--user=dev");

@@ -1,6 +1,6 @@
 /** The flags that `wherry source add` and `wherry source set` share. */
+
 import { Command, Option } from "@commander-js/extra-typings";
-import { parseEnvFile } from "../../additions/compose/env_file.ts";
 import type { Credentials, SourceChange } from "../../additions/sources/source.ts";
 import { resourcePath } from "../../client/rest/api_connection.ts";
 import { secretKind } from "../../kinds/core/secret.ts";
@@ -10,6 +10,7 @@ import { UsageError } from "../errors.ts";
 import { collect, durationMs } from "../flags.ts";
 import { absolutePath } from "../path.ts";
 import { readNamedFile } from "../read_file.ts";
+import { readVariableFlags } from "../variable_flags.ts";
 import { jsonOption, timeoutOption } from "./source_api.ts";
 
 export function commandWithSettings() {
@@ -61,15 +62,7 @@ export async function settingsOf(cli: Cli, flags: SettingFlags): Promise<SourceC
     throw new UsageError(`--port must be a number from 1 to 65535, but it is "${flags.port}"`);
   const read = async (file: string) =>
     new TextDecoder().decode(await readNamedFile(cli.env.disk, absolutePath(cli.env.workingDirectory, file)));
-  const flagVariables: Record<string, string | null> = {};
-  let fileVariables: Record<string, string> = {};
-  for (const file of flags.envFile ?? [])
-    fileVariables = { ...fileVariables, ...parseEnvFile(await read(file), file, {}, { earlier: fileVariables }) };
-  for (const pair of flags.env ?? []) {
-    const [, name, value] = /^([^=]+)(?:=(.*)|-)$/s.exec(pair) ?? [];
-    if (name === undefined) throw new UsageError("--env must be NAME=VALUE, or NAME- to remove a variable");
-    flagVariables[name] = value ?? null;
-  }
+  const variables = await readVariableFlags(cli, flags);
   const credentials =
     flags.credentialsSecret === undefined ? {} : await secretCredentials(cli, flags.credentialsSecret);
   if (flags.username !== undefined) credentials.username = flags.username;
@@ -90,7 +83,7 @@ export async function settingsOf(cli: Cli, flags: SettingFlags): Promise<SourceC
     autoRollback: flags.autoRollback,
     allow: flags.allow,
     profiles: flags.profile?.filter((profile) => profile !== ""),
-    variables: unlessEmpty({ ...fileVariables, ...flagVariables }),
+    variables: unlessEmpty(variables),
     credentials: unlessEmpty(credentials),
   };
 }

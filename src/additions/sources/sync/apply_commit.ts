@@ -2,18 +2,17 @@
  * Applies a commit of a Git source, and records the result in its status. A "record" is the stored list of a
  * deployment's objects. A "hazard" is a risky change that a user must approve.
  */
+
 import { rfc3339 } from "../../../env/clock.ts";
-import { fieldOf } from "../../../lib/record.ts";
 import { applyBundle } from "../../deploy/apply.ts";
-import type { Bundle } from "../../deploy/bundle.ts";
 import { DeployError, HazardError } from "../../deploy/context.ts";
 import { LockLostError, sourceHolder } from "../../deploy/execute/lock.ts";
 import { deploymentIdOf } from "../../deploy/plan/comparison.ts";
 import { type Preview, preview } from "../../deploy/preview.ts";
 import { recordApplied } from "../../deploy/record/adopt.ts";
 import { readRecord } from "../../deploy/record/store.ts";
-import { listAt } from "../../deploy/record/workloads.ts";
 import { requireNoNewStop, StoppedError, stopsOf } from "../../deploy/releases/stops.ts";
+import { urlsOf } from "../../deploy/urls.ts";
 import { nextTrial } from "../auto_rollback.ts";
 import { logPage } from "../builds/build_log.ts";
 import { afterApply } from "../builds/stored_builds.ts";
@@ -171,14 +170,3 @@ function unreleasedBuildLog({ status: { build }, builds }: SyncState, commit: Co
 
 const createsNamespace = ({ changes }: Preview) =>
   changes.some(({ object, action }) => object.kind === "Namespace" && action === "create");
-
-function urlsOf({ manifests }: Bundle): string[] | undefined {
-  const urls = manifests
-    .filter(({ kind }) => kind.kind === "Ingress")
-    .flatMap(({ object }) => {
-      const hasTls = listAt(object, "spec", "tls").length > 0 || object.metadata?.annotations?.["wherry.io/tls"];
-      const hosts = listAt(object, "spec", "rules").map((rule) => String(fieldOf(rule, "host") ?? "*"));
-      return hosts.filter((host) => !host.includes("*")).map((host) => `${hasTls ? "https" : "http"}://${host}`);
-    });
-  return urls.length === 0 ? undefined : [...new Set(urls)].slice(0, 20);
-}

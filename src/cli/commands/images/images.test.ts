@@ -309,9 +309,13 @@ async function composeBuild(service: object, response: Response | undefined, ...
     return 0;
   };
   const { respond } = storedObjects({ "/api/v1/nodes/n1": { metadata: { name: "n1" } } });
+  const image = { Id: "web", RepoTags: ["shop-web:latest"], Architecture: "amd64", RootFS: { Layers: [] } };
   const web = { build: { dockerfile_inline: "FROM base" }, ...service };
   const { code, err } = await wherry(["compose", "build", ...flags], {
-    programs: fakeDockers([[/version'?$/, ""]]).programs,
+    programs: fakeDockers([
+      [/version'?$/, ""],
+      [/inspect.*shop-web/, JSON.stringify([image])],
+    ]).programs,
     hostInspector: { inspect: unused, run },
     localFiles: {
       ...{ write: unused, link: unused, removeLink: unused, makeDirectory: unused },

@@ -33,6 +33,10 @@ export async function buildAndRecord(
   await recordBuilds((await cli.session()).api, deployment.target, builds, built?.images ?? {});
   for (const { service, image } of flags.quietBuild ? [] : builds)
     await cli.warn(` Image ${built?.images[service]?.image ?? image} Built`);
+  if (built !== undefined && flags.builder === undefined && !flags.quietBuild)
+    await cli.warn(
+      `note: built in the cluster, which sets no Docker tag such as ${builds[0]?.image}. If you need the tag, add --builder local`,
+    );
   return built?.log;
 }
 
@@ -49,10 +53,6 @@ async function tryCluster(
     return true;
   };
   if (builder === "local" || (await switchesToDocker(reasonInFiles(deployment, builds)))) return undefined;
-  if (builder === undefined && !quietBuild)
-    await cli.warn(
-      `note: building in the cluster, which does not set Docker tags such as ${builds[0]?.image}. To use the local Docker, add --builder local`,
-    );
   try {
     return await buildInCluster(cli, deployment, builds, quietBuild);
   } catch (error) {

@@ -62,7 +62,7 @@ function managedChanges({ kind, metadata }: ManagedObject): ObjectChange[] {
       .filter((field) => !bookkeepingFields.test(field))
       .map((field) => field.replace(/^spec\.(template\.spec\.)?/, ""));
     if (fields.length === 0) return [];
-    const user = /^(.+) \(console\)$/.exec(manager)?.[1];
+    const user = /^(.+) \((console|deploy)\)$/.exec(manager)?.[1];
     return {
       object: `${kind} ${metadata.name}`,
       // The wherry CLI uses kubectl's manager names.
