@@ -3,7 +3,7 @@ import { expect } from "bun:test";
 import { createHmac } from "node:crypto";
 import { WebhookSetup } from "../../additions/sources/webhooks/webhook.ts";
 import { consoleHostHeader } from "../../additions/wherry_api/networking/console_ingress.ts";
-import { checkout, composeFile, type Shop, scenario, service } from "./shop.test_support.ts";
+import { checkout, composeFile, image, type Shop, scenario, service } from "./shop.test_support.ts";
 
 const version = (level: string, fields: object = {}) =>
   composeFile(service("web", { environment: { PROJECT: "shop", SERVICE: "web", LEVEL: level }, ...fields }));
@@ -166,4 +166,26 @@ scenario("a user who may only read and sync a source cannot see or change its se
   }
   const shown = await shop.must("source show shop -o json --as reader");
   for (const secret of [hook.secret, hook.path, "private-token"]) expect(shown).not.toContain(secret);
+});
+
+scenario("a delivery cancels an older build, and does not repeat a failed one", async (shop, cluster) => {
+  const hook = await addSource(shop);
+  const provider = await connectProvider(shop);
+  const pushBuild = async (step: string) => {
+    await push(shop, { ...version("2", { image: undefined, build: "." }), Dockerfile: `FROM ${image}\nRUN ${step}` });
+    await deliver(shop, hook, step);
+    await cluster.sleep(20_000);
+  };
+  await pushBuild("hang");
+  await pushBuild("exit 1");
+  await deliver(shop, hook, "again");
+  await cluster.sleep(20_000);
+  expect(cluster.node.builder.builds).toHaveLength(2);
+  await pushBuild("sleep 30");
+  // A pause cancels the build, but the commit is not superseded.
+  await shop.must("source pause shop");
+  await cluster.sleep(5000);
+  await shop.must("source resume shop");
+  await cluster.sleep(150_000);
+  expect(provider.states()).toEqual(["success", "pending warning", "pending failure", "pending success"]);
 });

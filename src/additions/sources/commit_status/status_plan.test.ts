@@ -27,8 +27,8 @@ test.each<[string, object[], string]>([
   let statuses: StatusReports["statuses"] = [];
   for (const fields of sequence) {
     const status = SourceStatus.parse({ applied: { commit: commit("a"), revision: "1", at: "" }, ...fields });
-    statuses = planStatuses({ status }, statuses).map((one) => ({ ...one, sentAt: "now" }));
-    expect(planStatuses({ status }, statuses)).toEqual(statuses);
+    statuses = planStatuses({ status, revision: "" }, statuses).map((one) => ({ ...one, sentAt: "now" }));
+    expect(planStatuses({ status, revision: "" }, statuses)).toEqual(statuses);
   }
   expect(statuses.map(({ commit, state }) => `${commit} ${state}`).join(", ")).toBe(expected);
 });

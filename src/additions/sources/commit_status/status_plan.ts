@@ -6,7 +6,7 @@ import type { Failure } from "../source.ts";
 import type { StoredSource } from "../stored_source.ts";
 import type { CommitStatus, StatusReports } from "./commit_status.ts";
 
-type SourceState = Pick<StoredSource, "status" | "pausedBy">;
+type SourceState = Pick<StoredSource, "status" | "pausedBy" | "revision">;
 type Statuses = StatusReports["statuses"];
 type Outcome = Omit<CommitStatus, "commit">;
 
@@ -68,9 +68,10 @@ export function currentStatuses(source: SourceState, before: Statuses): CommitSt
 export function planStatuses(source: SourceState, before: Statuses): Statuses {
   const current = currentStatuses(source, before);
   const isCurrent = ({ commit }: CommitStatus) => current.some((one) => one.commit === commit);
-  const { error } = source.status;
-  // While the repository cannot be read, a pending commit may still be the newest one.
-  const isNewestKnown = error === undefined || error.commit !== undefined;
+  const { error, revision, applying } = source.status;
+  // Until the repository has been read again, a pending commit may still be the newest one.
+  const isPolled = source.pausedBy === undefined && (revision === source.revision || applying !== undefined);
+  const isNewestKnown = isPolled && (error === undefined || error.commit !== undefined);
   const abandoned = before.filter((one) => isNewestKnown && one.state === "pending" && !isCurrent(one));
   const changed = [...abandoned.map(({ commit }) => ({ commit, ...superseded })), ...current].filter(
     ({ commit, description }) => !before.some((one) => one.commit === commit && one.description === description),

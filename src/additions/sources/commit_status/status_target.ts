@@ -32,7 +32,7 @@ export function locateApi(
   if (segments.length < 2 || segments.some((segment) => /^\.+$|%/.test(segment)))
     throw invalid(`the repository's path ${url.path} is not of the form OWNER/NAME, so it has no commit statuses`);
   const isHttp = url.transport.startsWith("http");
-  // Extra segments are subgroups at GitLab. At the other providers, they are the path under which the server is installed.
+  // Extra segments are subgroups at GitLab. Elsewhere, they are the path under which the server is installed.
   const basePath = isHttp && provider !== "gitlab" ? segments.slice(0, -2) : [];
   const apiUrl = checkedApiUrl(
     request.apiUrl ?? knownApiUrl ?? [originOf(url), ...basePath, apiPaths[provider]].join("/"),

@@ -21,8 +21,8 @@ export class BodyReader {
   }
 
   /**
-   * Passes the entire body to `onChunk`. Also returns it as text, unless it is large or all buffers are in use. A request
-   * never waits for a buffer, so slow requests cannot block others.
+   * Passes the entire body to `onChunk`. Also returns it as text, unless it is large or all buffers are in use.
+   * A request never waits for a buffer, so slow requests cannot block others.
    */
   async read(request: Request, onChunk: (chunk: Uint8Array) => void): Promise<string | undefined> {
     if (Number(request.headers.get("content-length")) > maxBodyBytes) throw tooLarge();

@@ -50,8 +50,8 @@ function parsePush(body: string, isForm: boolean): z.infer<typeof Push> | undefi
 }
 
 /**
- * Returns why the event needs no poll, or undefined if it needs one. `sourceRef` is empty for the default branch. A push
- * with a missing or unknown payload needs a poll, because only the repository can tell what has changed.
+ * Returns why the event needs no poll, or undefined if it needs one. `sourceRef` is empty for the default branch.
+ * A push with a missing or unknown payload needs a poll, because only the repository can tell what has changed.
  */
 export function reasonToIgnore(event: WebhookEvent, body: string | undefined, sourceRef: string): string | undefined {
   if (event.type === "ping") return "ping received; the webhook works";

@@ -1,7 +1,7 @@
 import { type Clock, sleep } from "../../../env/clock.ts";
 import { abortedWith } from "../../../lib/abort.ts";
 
-/** Wakes a polling loop early, for example after a push. If it fires while the loop works, the next sleep is skipped. */
+/** Wakes a polling loop early. If it fires while the loop works, the next sleep is skipped. */
 export class PollTrigger {
   #count = 0;
   readonly #sleepers = new Set<AbortController>();
