@@ -158,7 +158,7 @@ async function runCli(): Promise<number> {
     workingDirectory: process.cwd(),
     memoryBytes: (await import("node:os")).totalmem(),
     version,
-    runningNode: async () => (await import("./server/process/host.ts")).runningNode(),
+    runningNode: async () => (await import("./server/process/host.ts")).runningNodeDataDir(),
     listeningPorts: async () => (await import("./env/real/net/listening_ports.ts")).readListeningPorts(),
     onSignal: (signals, callback) => {
       for (const signal of signals) process.on(signal, callback);
@@ -179,7 +179,7 @@ async function runCli(): Promise<number> {
       return (await import("./additions/upgrade/real/rollback.ts")).rollBackLocally(dataDir, lockDataDirectory);
     },
     uninstall: {
-      survey: async (node) => (await import("./server/process/uninstall.ts")).surveyHost(node),
+      survey: async (node) => (await import("./server/process/uninstall.ts")).describeHostRemoval(node),
       remove: async (node, print) => (await import("./server/process/uninstall.ts")).cleanHost(node, print),
     },
   });

@@ -60,9 +60,9 @@ function hollowHost(nodeName: string, dataDir: string, random: SeededRandom): Se
     diskStats: new SimDiskStats(),
     listeningPorts: async () => [],
     localNetworks: () => ["198.18.0.0/16"],
-    addressesOf: async () => [],
+    resolveHost: async () => [],
     connectProxy: async () => new SimulatedProxy(clock, random),
-    failed: (error) => {
+    onFatalError: (error) => {
       console.error(`${nodeName} failed: ${describeError(error)}`);
       process.exit(1);
     },

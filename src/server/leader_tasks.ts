@@ -71,14 +71,14 @@ export function startScheduledBackups(
     lifecycle.run("scheduled backups", runWhileLeader(store, lifecycle.stopSignal, report));
     return;
   }
-  const archive = (hasVolumeData: boolean) =>
+  const streamArchive = (hasVolumeData: boolean) =>
     backupArchive({ ...api, ...env, config, client, store: cluster }, hasVolumeData);
-  const incarnation = () => idText(cluster.status().clusterId);
+  const storeClusterId = () => idText(cluster.status().clusterId);
   const volumes: NonNullable<BackupSources["volumes"]> = async (backup) => {
     const { prepareScheduledVolumes } = await import("./datastore/scheduled_volumes.ts");
     return prepareScheduledVolumes({ ...backup, client, caller, clock: env.clock, random: env.random });
   };
-  const options = { ...env, client, caller, archive, incarnation, volumes, nodeName: config.nodeName, log };
+  const options = { ...env, client, caller, streamArchive, storeClusterId, volumes, nodeName: config.nodeName, log };
   lifecycle.run(
     "scheduled backups",
     restoreFinished.then(() =>
@@ -143,7 +143,7 @@ export function startControlLoops(
   { checkExtension, readExtension }: RequestFilters,
   { store, cluster, servers }: Datastore,
   { tunnels, podCidrs }: Pick<AgentHub, "tunnels" | "podCidrs">,
-  meters: ControllerMetrics,
+  controllerMetrics: ControllerMetrics,
   config: Config,
   env: ServerEnv,
   lifecycle: Lifecycle,
@@ -157,7 +157,7 @@ export function startControlLoops(
   const certificates: CertificateOptions = {
     pki,
     http: env.httpClient,
-    addressesOf: (host) => env.addressesOf(host),
+    addressesOf: (host) => env.resolveHost(host),
     ...acme,
     caPem: async () => (caFile === undefined ? undefined : new TextDecoder().decode(await env.disk.readFile(caFile))),
     userAgent: `wherry/${env.version}`,
@@ -180,14 +180,14 @@ export function startControlLoops(
         clock,
         random,
         log,
-        meters,
+        meters: controllerMetrics,
         kinds: api.kinds,
         clusterCidr: config.clusterCidr,
         allocatePodCidr: (nodeName) => podCidrs.allocate(nodeName),
         clusterDomain: config.clusterDomain,
         clusterDns: config.disable.includes("dns") ? undefined : config.clusterDns,
         clusterCaPem: api.ca.certificatePem,
-        isServerReachable: (nodeName) => servers.reachability(nodeName),
+        isServerReachable: (nodeName) => servers.isReachable(nodeName),
         isMember: (nodeName) => nodeName === config.nodeName || servers.urlOf(nodeName) !== undefined,
         isAgentConnected: (nodeName) => tunnels.isConnected(nodeName),
         leaderName: config.nodeName,

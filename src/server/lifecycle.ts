@@ -7,7 +7,7 @@ const stopTimeoutMs = 5000;
 
 interface Closer {
   /** The name of the component, for the log. */
-  readonly part: string;
+  readonly component: string;
   close(): Promise<unknown>;
 }
 
@@ -32,12 +32,12 @@ export class Lifecycle {
   }
 
   /** Registers a background task that the shutdown waits for. A failure before the shutdown is logged as an error. */
-  run(part: string, work: Promise<unknown>): void {
+  run(component: string, work: Promise<unknown>): void {
     const finished = work.catch((error: unknown) => {
       if (this.stopSignal.aborted) return;
-      this.#env.log.error("a server component stopped unexpectedly", { part, error: describeError(error) });
+      this.#env.log.error("a server component stopped unexpectedly", { part: component, error: describeError(error) });
     });
-    this.#tasks.push({ part, close: () => finished });
+    this.#tasks.push({ component, close: () => finished });
   }
 
   /** Registers a callback that runs at the start of the shutdown, before anything is closed. */
@@ -46,13 +46,13 @@ export class Lifecycle {
   }
 
   /** Registers a network listener, which is closed before the shutdown waits for the background tasks. */
-  closeFirst(part: string, close: () => Promise<unknown>): void {
-    this.#listeners.push({ part, close });
+  closeFirst(component: string, close: () => Promise<unknown>): void {
+    this.#listeners.push({ component, close });
   }
 
   /** Registers a resource that is closed after all background tasks have stopped. */
-  closeLast(part: string, close: () => Promise<unknown>): void {
-    this.#resources.push({ part, close });
+  closeLast(component: string, close: () => Promise<unknown>): void {
+    this.#resources.push({ component, close });
   }
 
   async stop(): Promise<void> {
@@ -62,13 +62,13 @@ export class Lifecycle {
       await Promise.all(closers.splice(0).map((closer) => this.#close(closer)));
   }
 
-  async #close({ part, close }: Closer): Promise<void> {
+  async #close({ component, close }: Closer): Promise<void> {
     const { clock, log } = this.#env;
     const done = new AbortController();
     const timedOut = sleep(clock, stopTimeoutMs, done.signal).then(() => {
       if (!done.signal.aborted)
         log.warn("a server component did not stop in time; continuing the shutdown without it", {
-          part,
+          part: component,
           waitedMs: stopTimeoutMs,
         });
     });

@@ -44,7 +44,7 @@ async function startRecordingServer({ clock, log }: Simulation) {
   const runs: ServerEnv[] = [];
   const failed = (error: Error) => void events.push(`failed: ${error.message}`);
   // Safe cast: startWithAutoRejoin uses only these three fields.
-  const env = { clock, log, failed } as unknown as ServerEnv;
+  const env = { clock, log, onFatalError: failed } as unknown as ServerEnv;
   const server = await startWithAutoRejoin(env, async (runEnv, lifecycle) => {
     const run = runs.push(runEnv);
     events.push(`start ${run}`);
@@ -57,9 +57,9 @@ async function startRecordingServer({ clock, log }: Simulation) {
 test("a running server restarts after losing its membership, but not after other failures", async () => {
   await simulate(1, async (sim) => {
     const { events, runs, server } = await startRecordingServer(sim);
-    runs[0]?.failed(new RejoinRequiredError("rolled back"));
+    runs[0]?.onFatalError(new RejoinRequiredError("rolled back"));
     await sim.clock.advance(10);
-    runs[1]?.failed(new Error("a sync failed"));
+    runs[1]?.onFatalError(new Error("a sync failed"));
     await sim.clock.complete(server.stop(), 1000);
     expect(events).toEqual(["start 1", "stop 1", "start 2", "failed: a sync failed", "stop 2"]);
   });
@@ -68,7 +68,7 @@ test("a running server restarts after losing its membership, but not after other
 test("a server that is being stopped does not restart", async () => {
   await simulate(1, async (sim) => {
     const { runs, server } = await startRecordingServer(sim);
-    runs[0]?.failed(new RejoinRequiredError("rolled back"));
+    runs[0]?.onFatalError(new RejoinRequiredError("rolled back"));
     await sim.clock.complete(server.stop(), 1000);
     await sim.clock.advance(10);
     expect(runs).toHaveLength(1);

@@ -24,7 +24,7 @@ export async function startWithAutoRejoin(
     const membershipLost = Promise.withResolvers<void>();
     let hasLostMembership = false;
     const onFailure = (error: Error) => {
-      if (!(error instanceof RejoinRequiredError)) return env.failed(error);
+      if (!(error instanceof RejoinRequiredError)) return env.onFatalError(error);
       hasLostMembership = true;
       membershipLost.resolve();
     };
@@ -36,7 +36,7 @@ export async function startWithAutoRejoin(
     };
     let server: Server;
     try {
-      server = await startComponents({ ...env, failed: onFailure }, attemptLifecycle);
+      server = await startComponents({ ...env, onFatalError: onFailure }, attemptLifecycle);
     } catch (error) {
       const next = hasLostMembership ? await restart() : await attemptLifecycle.stop().catch(() => undefined);
       if (next === undefined) throw error;
@@ -49,7 +49,7 @@ export async function startWithAutoRejoin(
       (next) => {
         current = next ?? current;
       },
-      (error: unknown) => isStopped || env.failed(error instanceof Error ? error : new Error(String(error))),
+      (error: unknown) => isStopped || env.onFatalError(error instanceof Error ? error : new Error(String(error))),
     );
     return server;
   };

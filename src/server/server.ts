@@ -101,17 +101,17 @@ async function startComponents(config: Config, env: ServerEnv, lifecycle: Lifecy
   lifecycle.closeLast("audit log", () => requestFilters.close());
   const history = runHistory(api, datastore, rpc, config, env, lifecycle);
   // Resume a restore before the API listens, because a running agent would act on the restored store immediately.
-  const { restored } = await resumeClusterRestore(api, rpc.caller, config, env, lifecycle);
+  const { restoreFinished } = await resumeClusterRestore(api, rpc.caller, config, env, lifecycle);
   const sources = openSources(api, datastore, rpc, env, lifecycle);
   const { port: apiPort, clientAs } = await serveApi(
     {
       api,
-      front: requestFilters,
+      requestFilters,
       agents: agents.connect(api, clusterUid, rpc.route),
       datastore,
       credentials,
       rpc,
-      meters: controllerMetrics,
+      controllerMetrics,
       history,
       images: () => node?.images,
       routes: [
@@ -131,11 +131,11 @@ async function startComponents(config: Config, env: ServerEnv, lifecycle: Lifecy
   if (etcdPort !== undefined && datastore.cluster !== undefined) {
     const port = await serveEtcd(datastore.cluster, { ...config, etcdPort }, env, lifecycle.stopSignal);
     lifecycle.closeFirst("etcd's port", () => port.close());
-    lifecycle.run("etcd's certificates", port.renewing);
+    lifecycle.run("etcd's certificates", port.renewalTask);
   }
 
   startReencryption(api, datastore, env, lifecycle);
-  startScheduledBackups(api, datastore, rpc.caller, config, env, lifecycle, restored);
+  startScheduledBackups(api, datastore, rpc.caller, config, env, lifecycle, restoreFinished);
   if (history !== undefined) {
     const options = { ...env, registry: agents.registry, client: api.admin, kubelets, store: datastore.store };
     const recordLogs = (_term: number, signal: AbortSignal) => recordAgentCrashLogs(options, signal);
@@ -146,7 +146,7 @@ async function startComponents(config: Config, env: ServerEnv, lifecycle: Lifecy
   }
   startAlerts(api, datastore, { kubelets, caller: rpc.caller }, config, env, lifecycle);
   // On a new cluster, wait for the default RBAC roles: the components started below get their permissions from them.
-  await api.defaultRoles;
+  await api.defaultRolesReady;
   startControlLoops(api, requestFilters, datastore, agents, controllerMetrics, config, env, lifecycle);
   startReleaseTasks(api, datastore, clientAs, env, lifecycle);
   sources.start(clientAs);

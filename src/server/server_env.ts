@@ -61,12 +61,12 @@ export interface ServerEnv extends ApiAddressEnv, ApiPortEnv, EmbeddedDatastoreE
   readonly pool: Pool;
   readonly storageDirectories: StorageDirectories;
   /** Loads the code that copies volumes between nodes. Absent in the simulator. */
-  readonly directoryCopies?: () => Promise<DirectoryCopies>;
+  readonly loadDirectoryCopier?: () => Promise<DirectoryCopies>;
   readonly readHostInfo: () => Promise<HostInfo>;
   readonly kernelFiles: KernelFiles;
   readonly diskStats: DiskStats;
   /** Resolves an external hostname. The result is empty if the name does not exist. */
-  readonly addressesOf: (host: string) => Promise<readonly string[]>;
+  readonly resolveHost: (host: string) => Promise<readonly string[]>;
   /** The ports on which the host's processes are listening. */
   readonly listeningPorts: () => Promise<readonly HostListeningPort[]>;
   /** The networks that the host is attached to, such as "192.0.2.0/24", sorted. */

@@ -286,7 +286,7 @@ export class SimulatedNode {
         restic: { version: () => restic.version(), open: (...args) => lifetime.bind(restic.open(...args)) },
         restoreFiles: lifetime.bind(restoreFiles),
         freezer: lifetime.bind(this.freezer),
-        directoryCopies: async () => lifetime.bind(simDirectoryCopies(this.files)),
+        loadDirectoryCopier: async () => lifetime.bind(simDirectoryCopies(this.files)),
         storageDirectories: lifetime.bind(this.storageDirectories),
         dialer: lifetime.bind(this.#dialer),
         openEtcdStore: async () => this.externalEtcd ?? Promise.reject(new Error("There is no gRPC in the simulator")),
@@ -298,9 +298,9 @@ export class SimulatedNode {
         diskStats: this.diskStats,
         listeningPorts: async () => [],
         localNetworks: () => ["192.0.2.0/24"],
-        addressesOf: async () => [],
+        resolveHost: async () => [],
         connectProxy: async () => lifetime.bind(this.proxy),
-        failed: (error) => {
+        onFatalError: (error) => {
           if (!lifetime.isOver) this.#handleFailure(error);
         },
       });

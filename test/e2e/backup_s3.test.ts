@@ -26,7 +26,7 @@ const resticProgram = process.env.WHERRY_TEST_RESTIC ?? "restic";
 /** restic must find the bucket with the archives' settings, and store its repository under the same prefix. */
 async function checkResticIn(to: string, s3: S3Access): Promise<void> {
   const access = { to, s3, password: "the password" };
-  const repository = realRestic({ program: resticProgram }).open(access, new AbortController().signal);
+  const repository = realRestic({ executable: resticProgram }).open(access, new AbortController().signal);
   await expect(repository.unlock()).rejects.toMatchObject({ code: "NoRepository" });
   await repository.init();
   await repository.backUpDirectory(join(import.meta.dir, "support"), { tags: [] });
@@ -65,8 +65,8 @@ test.skipIf(weed === null)(
         const decrypted = await Array.fromAsync(await decryptBackup(name, destination.read(name), encryption));
         expect(Buffer.concat(decrypted).equals(content)).toBe(true);
       }
-      const retention = { schedule: { keep: 1 }, owner, incarnation: "1", latest };
-      expect(await prune(destination, retention, new AbortController().signal)).toEqual({ unadopted: 0 });
+      const retention = { schedule: { keep: 1 }, owner, storeClusterId: "1", latestBackup: latest };
+      expect(await prune(destination, retention, new AbortController().signal)).toEqual({ unadoptedCount: 0 });
       expect((await listBackups(destination)).map(({ name }) => name)).toEqual([latest]);
       if (Bun.which(resticProgram) !== null) await checkResticIn(destination.name, access);
       const wrongCredentials = s3Destination(realHttpClient, "s3://harbour", { ...access, secretAccessKey: "wrong" });

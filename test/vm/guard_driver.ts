@@ -7,7 +7,13 @@ import { realEnv } from "../../src/env/real/env.ts";
 const [podUid = "", instruction] = process.argv.slice(2);
 const { clock, log } = realEnv({ logLevel: "debug", logFormat: "text" });
 const watchdog = () => prepareWatchdog("/dev/watchdog");
-const guard = new GuardProcess({ directory: guardDirectory("/var/lib/wherry"), watchdog, systemd: true, clock, log });
+const guard = new GuardProcess({
+  directory: guardDirectory("/var/lib/wherry"),
+  watchdog,
+  usesSystemd: true,
+  clock,
+  log,
+});
 if (instruction === "release") await guard.release();
 else if (!(await guard.canFreeze(podUid))) throw new Error(`the pod ${podUid} has no freezer`);
 else {

@@ -71,7 +71,7 @@ describe("a restored data directory", () => {
   test("contains the state and the credentials, with one member and a new cluster ID", async () => {
     const disk = new SimulatedDisk({ random: new SeededRandom(3) });
     const restored = await restoreBackup(await read(), { dataDir: "/b" }, envOf(disk));
-    expect(restored).toEqual({ revision: 5, keys: 1, nodes: ["n1"] });
+    expect(restored).toEqual({ revision: 5, keyCount: 1, nodeNames: ["n1"] });
     expect(text(await disk.readFile("/b/pki/ca.key"))).toBe("the key");
     const store = await openStore(disk, "/b/store");
     const { kvs } = await store.range(allKeys);
@@ -106,7 +106,7 @@ describe("a restored data directory", () => {
       expect(errorMessage).toContain("Cannot restore to /b: its disk is full");
       expect(await smallDisk.exists("/b/store")).toBe(false);
       smallDisk.capacityBytes = 1e9;
-      expect((await restoreBackup(await read(), { dataDir: "/b" }, envOf(smallDisk))).keys).toBe(1);
+      expect((await restoreBackup(await read(), { dataDir: "/b" }, envOf(smallDisk))).keyCount).toBe(1);
     }
   });
 });
@@ -195,8 +195,8 @@ describe("a backup directory", () => {
       ).name;
     }
     await disk.writeFileAtomic("/backups/letter", bytes("mine"));
-    const retention = { schedule: { keep: 2 }, owner, incarnation: "1", latest };
-    expect(await prune(destinationOn(disk), retention, new AbortController().signal)).toEqual({ unadopted: 0 });
+    const retention = { schedule: { keep: 2 }, owner, storeClusterId: "1", latestBackup: latest };
+    expect(await prune(destinationOn(disk), retention, new AbortController().signal)).toEqual({ unadoptedCount: 0 });
     expect((await listBackups(destinationOn(disk))).map(({ created }) => created)).toEqual([
       "2026-11-23T12:02:00Z",
       "2026-11-23T12:01:00Z",

@@ -7,17 +7,17 @@ export interface Destination {
   /** Whether a file exists. `path` may name a file in a subdirectory. */
   contains(path: string): Promise<boolean>;
   /**
-   * Writes a new file, then reads it back and passes the content to `check`. If `check` throws, the file is removed.
+   * Writes a new file, then reads it back and passes the content to `verify`. If `verify` throws, the file is removed.
    */
-  write(file: string, content: AsyncIterable<Uint8Array>, check: VerifyContent): Promise<void>;
+  write(file: string, content: AsyncIterable<Uint8Array>, verify: VerifyContent): Promise<void>;
   /** Streams a file's content. Throws BackupError if the file does not exist. */
   read(file: string): AsyncIterable<Uint8Array>;
   remove(file: string): Promise<void>;
   /**
-   * Deletes the partial files that interrupted writes left behind. A file is deleted only if `isOwn` returns true for
+   * Deletes the partial files that interrupted writes left behind. A file is deleted only if `shouldRemove` returns true for
    * its name.
    */
-  removeIncomplete?(isOwn: (file: string) => boolean): Promise<void>;
+  removeIncomplete?(shouldRemove: (file: string) => boolean): Promise<void>;
 }
 
 export interface StoredFile {

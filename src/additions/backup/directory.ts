@@ -38,7 +38,7 @@ export function directoryDestination(disk: Disk, path: string): Destination {
         throw error;
       }),
 
-    async write(file, content, check) {
+    async write(file, content, verify) {
       await checkExists();
       if (await disk.exists(pathOf(file))) throw new BackupError(`${pathOf(file)} already exists`);
       const partialPath = pathOf(file) + partialSuffix;
@@ -55,7 +55,7 @@ export function directoryDestination(disk: Disk, path: string): Destination {
         } finally {
           await target.close();
         }
-        await check(readFile(disk, partialPath));
+        await verify(readFile(disk, partialPath));
         await disk.rename(partialPath, pathOf(file));
         await disk.syncDirectory(path);
       } catch (cause) {
@@ -76,9 +76,9 @@ export function directoryDestination(disk: Disk, path: string): Destination {
       await disk.syncDirectory(path);
     },
 
-    async removeIncomplete(isOwn) {
+    async removeIncomplete(shouldRemove) {
       for (const name of await disk.list(path))
-        if (name.endsWith(partialSuffix) && isOwn(name.slice(0, -partialSuffix.length)))
+        if (name.endsWith(partialSuffix) && shouldRemove(name.slice(0, -partialSuffix.length)))
           await disk.remove(pathOf(name));
     },
   };

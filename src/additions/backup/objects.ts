@@ -34,7 +34,7 @@ export function objectsOf(
 ): BackedUpNamespace {
   const targetRevision = checkRevision(manifest, revision);
   const keys = new TextDecoder().decode(credentials["encryption.keys"]).trim().split("\n");
-  const encryption = new ValueCipher(
+  const cipher = new ValueCipher(
     random,
     keys.map((key) => new Uint8Array(Buffer.from(key, "base64"))),
     [],
@@ -51,7 +51,7 @@ export function objectsOf(
     const isVolume = group === "core" && plural === "persistentvolumes";
     if (!isVolume && (first !== namespace || (second === undefined && !isNamespace))) continue;
     const plaintext =
-      keyValue.value[0] === encryptedValueVersion ? encryption.decrypt(key, keyValue.value) : keyValue.value;
+      keyValue.value[0] === encryptedValueVersion ? cipher.decrypt(key, keyValue.value) : keyValue.value;
     const entry = { plural, object: { ...decodeStored(key, plaintext, keyValue.modRevision) } };
     if (isVolume) volumes.push(entry);
     else if (isNamespace) namespaceObjects.unshift(entry);

@@ -5,55 +5,55 @@ import { archiveOfCompanionFile, isWrittenBy, type Owner, parseBackupName } from
 import { policyOf, retainedBackups } from "./retention.ts";
 import type { BackupSchedule } from "./schedule.ts";
 
-export interface Retention {
+export interface PruneOptions {
   readonly schedule: Pick<BackupSchedule, "keep" | "retention" | "adopted" | "released">;
   /** The cluster and schedule hashes in the names of this schedule's backups. */
   readonly owner: Owner;
   /** The store's cluster ID, which every restore replaces. */
-  readonly incarnation: string;
+  readonly storeClusterId: string;
   /** The backup that was just verified. It is always kept, even if a wrong clock makes others look newer. */
-  readonly latest: string;
+  readonly latestBackup: string;
   /**
    * Backups to keep even if the policy would delete them, because their volume data is still needed
    * (volumes/backup/retention.ts).
    */
-  readonly needed?: readonly string[];
+  readonly neededBackups?: readonly string[];
 }
 
 export interface PrunePlan {
-  readonly remove: readonly string[];
+  readonly backupsToRemove: readonly string[];
   /**
    * The number of this cluster's backups that the schedule may not prune. They were written by an earlier schedule or
    * before a restore, and the user has not handed them to this schedule with `wherry backup adopt`.
    */
-  readonly unadopted: number;
+  readonly unadoptedCount: number;
 }
 
 /** Whether the schedule may prune this backup: the schedule either wrote it or adopted it (`wherry backup adopt`). */
-export function isManaged(name: string, { schedule, owner, incarnation }: Retention): boolean {
+export function isManaged(name: string, { schedule, owner, storeClusterId }: PruneOptions): boolean {
   // Use the list of adopted backups only in the incarnation that recorded it. A backup contains this list too, and it
   // must not apply to a cluster that is restored from that backup.
-  const adopted = schedule.adopted?.incarnation === incarnation ? schedule.adopted : undefined;
+  const adopted = schedule.adopted?.incarnation === storeClusterId ? schedule.adopted : undefined;
   const backup = parseBackupName(name);
   if (backup === undefined) return false;
   if (isWrittenBy(name, owner) || adopted?.files.includes(name)) return true;
   return backup.owner?.cluster === owner.cluster && adopted?.until !== undefined && backup.created <= adopted.until;
 }
 
-export function planPrune(names: readonly string[], retention: Retention): PrunePlan {
-  const { schedule, owner, latest, needed = [] } = retention;
-  const others = names.filter((name) => name !== latest);
+export function planPrune(names: readonly string[], retention: PruneOptions): PrunePlan {
+  const { schedule, owner, latestBackup, neededBackups = [] } = retention;
+  const others = names.filter((name) => name !== latestBackup);
   const managed = others.filter((name) => isManaged(name, retention)).sort();
-  const retained = retainedBackups([latest, ...managed.toReversed()], policyOf(schedule));
+  const retained = retainedBackups([latestBackup, ...managed.toReversed()], policyOf(schedule));
   const clusterBackups = others.filter((name) => parseBackupName(name)?.owner?.cluster === owner.cluster);
   return {
-    remove: managed.filter((name) => !retained.has(name) && !needed.includes(name)),
-    unadopted: clusterBackups.filter((name) => !managed.includes(name)).length,
+    backupsToRemove: managed.filter((name) => !retained.has(name) && !neededBackups.includes(name)),
+    unadoptedCount: clusterBackups.filter((name) => !managed.includes(name)).length,
   };
 }
 
 export interface PruneResult {
-  readonly unadopted: number;
+  readonly unadoptedCount: number;
   /** Why something could not be deleted. The next run tries again. */
   readonly problem?: string;
 }
@@ -62,14 +62,18 @@ export interface PruneResult {
  * Deletes the backups that the policy does not retain, their key files and manifests, and this schedule's incomplete
  * files. Never throws: failures are reported in the result.
  */
-export async function prune(destination: Destination, retention: Retention, signal: AbortSignal): Promise<PruneResult> {
+export async function prune(
+  destination: Destination,
+  retention: PruneOptions,
+  signal: AbortSignal,
+): Promise<PruneResult> {
   const problems: string[] = [];
   const recordProblem = (error: unknown) => void problems.push(describeError(error));
   const names = (await destination.list().catch(recordProblem))?.map(({ name }) => name) ?? [];
-  const { remove, unadopted } = planPrune(names, retention);
+  const { backupsToRemove, unadoptedCount } = planPrune(names, retention);
   // Continue after a failure, so that one locked backup does not prevent the deletion of the other backups.
   const remaining = new Set(names);
-  for (const name of remove)
+  for (const name of backupsToRemove)
     if (!signal.aborted) await destination.remove(name).then(() => remaining.delete(name), recordProblem);
   // Delete a key file or manifest only if its archive is gone. An archive that could not be deleted still needs them.
   for (const name of names) {
@@ -80,6 +84,6 @@ export async function prune(destination: Destination, retention: Retention, sign
   const isOwn = (name: string) => isWrittenBy(archiveOfCompanionFile(name) ?? name, retention.owner);
   if (!signal.aborted) await destination.removeIncomplete?.(isOwn).catch(recordProblem);
   const [first] = problems;
-  if (first === undefined) return { unadopted };
-  return { unadopted, problem: problems.length === 1 ? first : `${first} (and ${problems.length - 1} more)` };
+  if (first === undefined) return { unadoptedCount };
+  return { unadoptedCount, problem: problems.length === 1 ? first : `${first} (and ${problems.length - 1} more)` };
 }

@@ -28,9 +28,9 @@ export interface RestoreOptions {
 export interface RestoreResult {
   readonly revision: number;
   /** The number of keys in the restored store. */
-  readonly keys: number;
+  readonly keyCount: number;
   /** Names of the nodes that the cluster had. */
-  readonly nodes: readonly string[];
+  readonly nodeNames: readonly string[];
 }
 
 /** Paths whose presence shows that a data directory belongs, or belonged, to a cluster. */
@@ -100,7 +100,7 @@ export async function restoreBackup(backup: Backup, options: RestoreOptions, env
     );
   }
   const nodes = keyValues.flatMap(({ name }) => (name.startsWith(nodePrefix) ? [name.slice(nodePrefix.length)] : []));
-  return { revision, keys: keyValues.length, nodes };
+  return { revision, keyCount: keyValues.length, nodeNames: nodes };
 }
 
 /** Discards the new store's log messages, because the caller reports the result. */

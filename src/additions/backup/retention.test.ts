@@ -11,7 +11,13 @@ function runSchedule(needed: readonly string[] = []): (string | undefined)[] {
   let names: string[] = [];
   for (let atMs = Date.parse("2026-08-01T03:00Z"); atMs < Date.parse("2026-12-17"); atMs += 12 * 3_600_000) {
     const latest = backupName(atMs, owner);
-    const { remove } = planPrune([...names, latest], { schedule, owner, incarnation: "1", latest, needed });
+    const { backupsToRemove: remove } = planPrune([...names, latest], {
+      schedule,
+      owner,
+      storeClusterId: "1",
+      latestBackup: latest,
+      neededBackups: needed,
+    });
     names = [...names, latest].filter((name) => !remove.includes(name));
   }
   return names.map((name) => parseBackupName(name)?.created.slice(5, 13));

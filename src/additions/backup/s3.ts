@@ -60,12 +60,12 @@ export function s3Destination(
       return (await list(file, directory)).some((found) => found.name === file);
     },
 
-    async write(file, content, check) {
+    async write(file, content, verify) {
       if ((await list(file)).some((found) => found.name === file))
         throw new BackupError(`${name}/${file} already exists`);
       await upload(client, prefix + file, content);
       try {
-        await check(client.download(prefix + file));
+        await verify(client.download(prefix + file));
       } catch (error) {
         // Use a client without the signal, so that an unverified object is also removed after a cancellation.
         await remove(new S3Client(httpClient, bucket, access), prefix + file).catch(() => undefined);

@@ -116,7 +116,7 @@ export class S3Client {
     }
   }
 
-  async #fetch(request: S3Request, stream: boolean): Promise<Response> {
+  async #fetch(request: S3Request, streamsResponse: boolean): Promise<Response> {
     const { method, key, query = {}, body, isCleanup } = request;
     const { endpoint, region, accessKeyId, secretAccessKey, sessionToken, caPem } = this.#access;
     const path = key === undefined ? "" : `/${key.split("/").map(encode).join("/")}`;
@@ -141,7 +141,11 @@ export class S3Client {
         redirect: "manual",
         // Retry POST requests too. Starting or completing a multipart upload twice is safe: at worst, an empty
         // multipart upload is left behind.
-        limits: { retry: "always", stream, ...(body === undefined ? {} : { totalMs: uploadTimeoutMs }) },
+        limits: {
+          retry: "always",
+          stream: streamsResponse,
+          ...(body === undefined ? {} : { totalMs: uploadTimeoutMs }),
+        },
         ...(this.#signal === undefined || isCleanup ? {} : { signal: this.#signal }),
         ...(caPem === undefined ? {} : { tls: { caPem } }),
         ...(body === undefined ? {} : { body }),

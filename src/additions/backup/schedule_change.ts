@@ -41,17 +41,17 @@ export function applyChange(
   change: ScheduleChange,
   remembered: RememberedSettings = {},
 ): ScheduleSettings {
-  const { schedule = current?.schedule, to = current?.to, seal = current?.seal } = change;
+  const { schedule = current?.schedule, to = current?.to, seal: encryption = current?.seal } = change;
   if (schedule === undefined || to === undefined)
     throw new BackupError("the cluster has no backup schedule, so a new one needs a time and a destination");
-  if (seal === undefined) throw new BackupError("backups are encrypted, so a new schedule needs a key");
+  if (encryption === undefined) throw new BackupError("backups are encrypted, so a new schedule needs a key");
   const policy = current === undefined ? (remembered.retention ?? defaultPolicy) : policyOf(current);
   return {
     schedule,
     to,
     ...retentionFields(overlay(policy, change.retention)),
     ...changedVolumeSettings(current, change, remembered),
-    seal,
+    seal: encryption,
     s3: bucketAccess(to, change.s3, current?.s3),
   };
 }

@@ -11,9 +11,9 @@ export interface DataCopy {
 export interface PlannedDeletion {
   readonly target: DataCopy;
   /** The other copies of the same data that are known to exist afterwards. */
-  readonly remaining: readonly DataCopy[];
-  /** The data that replaces the target. `descends` is true only if it is known to be derived from the target. */
-  readonly replacement?: (DataCopy & { readonly descends: boolean }) | undefined;
+  readonly remainingCopies: readonly DataCopy[];
+  /** The data that replaces the target. `isDerivedFromTarget` is false if its ancestry is unknown. */
+  readonly replacement?: (DataCopy & { readonly isDerivedFromTarget: boolean }) | undefined;
   /**
    * True if a user explicitly requested the deletion of this data, by deleting its PersistentVolumeClaim or purging it.
    */
@@ -23,9 +23,9 @@ export interface PlannedDeletion {
 export type KeepReason = "last-good-copy" | "newer-than-replacement" | "not-an-ancestor";
 
 /** Why the target must be kept, or undefined if it may be destroyed. */
-export function whyKeep({ target, remaining, replacement, isReleased }: PlannedDeletion): KeepReason | undefined {
+export function whyKeep({ target, remainingCopies, replacement, isReleased }: PlannedDeletion): KeepReason | undefined {
   if (isReleased === true) return undefined;
-  if (replacement !== undefined && !replacement.descends)
+  if (replacement !== undefined && !replacement.isDerivedFromTarget)
     return target.timeMs > replacement.timeMs ? "newer-than-replacement" : "not-an-ancestor";
   // A good replacement that derives from the target supersedes it. Timestamps are not compared, because the nodes'
   // clocks may differ.
@@ -34,7 +34,7 @@ export function whyKeep({ target, remaining, replacement, isReleased }: PlannedD
   // copy, or by a damaged copy that is at least as new.
   const supersedesTarget = ({ isGood, timeMs }: DataCopy) =>
     target.isGood ? isGood && timeMs >= target.timeMs : isGood || timeMs >= target.timeMs;
-  return remaining.some(supersedesTarget) ? undefined : "last-good-copy";
+  return remainingCopies.some(supersedesTarget) ? undefined : "last-good-copy";
 }
 
 /** Returns text that completes the sentence "It is kept because ...". */

@@ -116,15 +116,15 @@ test("a database dump keeps its ID across pod replacements and requires a runnin
 
 test("a copy of data is kept unless a good copy supersedes it or the user requested its deletion", () => {
   const [good, bad] = [(timeMs: number) => ({ timeMs, isGood: true }), (timeMs: number) => ({ timeMs, isGood: false })];
-  expect(whyKeep({ target: good(2), remaining: [good(1), bad(3)] })).toBe("last-good-copy");
-  expect(whyKeep({ target: good(2), remaining: [good(3)] })).toBeUndefined();
-  expect(whyKeep({ target: bad(2), remaining: [] })).toBe("last-good-copy");
+  expect(whyKeep({ target: good(2), remainingCopies: [good(1), bad(3)] })).toBe("last-good-copy");
+  expect(whyKeep({ target: good(2), remainingCopies: [good(3)] })).toBeUndefined();
+  expect(whyKeep({ target: bad(2), remainingCopies: [] })).toBe("last-good-copy");
   const replacedBy = (timeMs: number, descends: boolean) =>
-    whyKeep({ target: good(2), remaining: [], replacement: { ...good(timeMs), descends } });
+    whyKeep({ target: good(2), remainingCopies: [], replacement: { ...good(timeMs), isDerivedFromTarget: descends } });
   expect([replacedBy(1, false), replacedBy(3, false), replacedBy(1, true)]).toEqual([
     "newer-than-replacement",
     "not-an-ancestor",
     undefined,
   ]);
-  expect(whyKeep({ target: good(2), remaining: [], isReleased: true })).toBeUndefined();
+  expect(whyKeep({ target: good(2), remainingCopies: [], isReleased: true })).toBeUndefined();
 });

@@ -38,7 +38,7 @@ export interface Workload {
   /** The node that the pod runs on, or else the node that its node selector names. */
   readonly node: string | undefined;
   /** The `nodeName` in the controller's pod template, if set. It bypasses the scheduler. */
-  readonly boundNode?: string | undefined;
+  readonly templateNodeName?: string | undefined;
   /** Absent for a template. */
   readonly pod?: Observed<Pod>;
   /** True if it is normal for the controller to have no pod: it is scaled to zero, or is a CronJob or a DaemonSet. */
@@ -70,10 +70,10 @@ export function workloadsOf(objects: WorkloadObjects): Workload[] {
     ),
   ];
   const keyOf = ({ namespace, name }: Workload) => `${namespace}/${name}`;
-  const boundNodes = new Map(templates.map((template) => [keyOf(template), template.boundNode]));
+  const templateNodeNames = new Map(templates.map((template) => [keyOf(template), template.templateNodeName]));
   const keysWithPods = new Set(podWorkloads.map(keyOf));
   return [
-    ...podWorkloads.map((workload) => ({ ...workload, boundNode: boundNodes.get(keyOf(workload)) })),
+    ...podWorkloads.map((workload) => ({ ...workload, templateNodeName: templateNodeNames.get(keyOf(workload)) })),
     ...templates.filter((template) => !keysWithPods.has(keyOf(template))),
   ];
 }
@@ -130,7 +130,7 @@ function workloadsOfTemplate(
       claims,
       service,
       node,
-      boundNode: spec.nodeName || undefined,
+      templateNodeName: spec.nodeName || undefined,
       isIdle,
     },
   ];

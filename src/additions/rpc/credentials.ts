@@ -61,7 +61,7 @@ export class CallCredentials {
    * Records a server's clock offset from the headers of its 401 response. Later credentials for that server are
    * timestamped by its clock.
    */
-  learnTime(server: string, headers: Headers): void {
+  recordClockOffset(server: string, headers: Headers): void {
     const time = headers.get(timeHeader) ?? "";
     if (/^\d{1,15}$/.test(time)) this.#offsetsMs.set(server, Number(time) - this.#clock.now());
   }

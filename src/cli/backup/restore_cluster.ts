@@ -94,12 +94,12 @@ export async function restoreCluster(cli: Cli, source: RestoreSource, flags: Clu
   if (warning !== undefined) await cli.warn(`Warning: ${warning}`);
   const restored = await restoreBackup(backup, { dataDir, revision, files }, env);
   await cli.print(
-    `Restored the backup of ${manifest.created} into ${dataDir} (revision ${restored.revision}, ${restored.keys} keys)`,
+    `Restored the backup of ${manifest.created} into ${dataDir} (revision ${restored.revision}, ${restored.keyCount} keys)`,
   );
   if (repository !== undefined) await cli.print(describeRemainingWork(plan));
-  if (restored.nodes.length > (flags.starting ? 1 : 0))
+  if (restored.nodeNames.length > (flags.starting ? 1 : 0))
     await cli.print(
-      `Nodes in the backup: ${restored.nodes.join(", ")}. On a new host, the server replaces every node that ${flags.starting ? "--restore-map-node" : "--map-node"} does not name, and uses the backup's data even if that node has survived. On one of these nodes, it waits for the others; if one is permanently lost, run: wherry delete node NAME`,
+      `Nodes in the backup: ${restored.nodeNames.join(", ")}. On a new host, the server replaces every node that ${flags.starting ? "--restore-map-node" : "--map-node"} does not name, and uses the backup's data even if that node has survived. On one of these nodes, it waits for the others; if one is permanently lost, run: wherry delete node NAME`,
     );
   for (const line of credentials) await cli.print(line);
   if (flags.starting) return;

@@ -56,10 +56,11 @@ export async function openSource(
     throw new UsageError(`--at chooses among the backups in a directory or bucket, and ${location} is not one`);
   const archives = await Archives.open(cli, files === undefined ? directoryOf(location) : location, flags);
   if (files === undefined) return archives.source(baseName(location));
-  const { name, foreign, locked } = await chooseBackup(
-    { source: location, files, atMs: flags.at, clusterUid },
-    archives,
-  );
+  const {
+    name,
+    otherClusterArchives: foreign,
+    undecryptableArchives: locked,
+  } = await chooseBackup({ source: location, files, atMs: flags.at, clusterUid }, archives);
   await archives.rejectLockedFromSameCluster(locked, name);
   if (foreign.length > 0) await cli.warn(`Ignoring newer backups of another cluster: ${foreign.join(", ")}`);
   if (locked.length > 0)
@@ -92,7 +93,7 @@ class Archives implements ArchiveReader {
     return new Archives(cli, to, await openDestination(cli, to), flags);
   }
 
-  clusterOf(name: string): Promise<string | undefined> {
+  clusterUidOf(name: string): Promise<string | undefined> {
     return this.#read(name).then(
       ({ backup }) => backup.manifest.clusterUid,
       (error: unknown) => {

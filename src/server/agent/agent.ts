@@ -76,7 +76,7 @@ async function startComponents(flagConfig: Config, env: ServerEnv, lifecycle: Li
       serve: async (header, stream) =>
         serveStreamFromServer(header, stream, (await nodeStarted.promise).kubelet, handlers),
       hostId: hostIdOf(config, bootId),
-      rejected: (error) =>
+      onRejected: (error) =>
         rejection.resolve(error.reason === clonedReason ? agentClonedError(config, error) : agentRemovedError(config)),
     },
     stopSignal,
@@ -94,9 +94,9 @@ async function startComponents(flagConfig: Config, env: ServerEnv, lifecycle: Li
   const failure = rejection.promise.then((error) => cache.clear().then(() => error));
   // Wait for a server's response, because a rejected agent must not start pods from its cache. If no server is
   // reachable, startup continues after a few seconds.
-  const serverOrError = await Promise.race([failure, pool.preferred().catch(() => undefined)]);
+  const serverOrError = await Promise.race([failure, pool.preferredServer().catch(() => undefined)]);
   if (serverOrError instanceof ConfigError) throw serverOrError;
-  void failure.then(env.failed);
+  void failure.then(env.onFatalError);
   lifecycle.run("cluster settings", syncWithCluster(pool, identity, config, { ...env, log }, stopSignal));
 
   const caller = nodeCaller(async (request) => {
@@ -146,9 +146,9 @@ function agentAccess(pool: ServerPool, cache: OfflineCache, settings: AgentSetti
     client,
     imagePeers: imagePeers({
       clock: env.clock,
-      serverUrls: () => pool.connected().map(({ url }) => url),
+      serverUrls: () => pool.connectedServers().map(({ url }) => url),
       async request(url, signal) {
-        const server = pool.connected().find((candidate) => url.startsWith(`${candidate.url}/`));
+        const server = pool.connectedServers().find((candidate) => url.startsWith(`${candidate.url}/`));
         if (server === undefined) throw new Error("it is no longer connected");
         return tunnelClient(server).fetch(url, { signal });
       },
@@ -156,7 +156,7 @@ function agentAccess(pool: ServerPool, cache: OfflineCache, settings: AgentSetti
     localServer: undefined,
     podCidr: async () => settings.podCidr,
     confirmQuorum: () => client.get(namespaceKind, { name: "default" }),
-    otherServers: () => pool.urls(),
+    otherServerUrls: () => pool.urls(),
     revision: () => 0,
     requestMetrics: () => requests.families(),
   };
@@ -170,10 +170,10 @@ async function callThroughServer(
   pool: ServerPool,
   { nodeName, operation, body, signal }: Omit<NodeOperationRequest, "access">,
 ) {
-  const preferred = await pool.preferred();
+  const preferred = await pool.preferredServer();
   const init = { method: "POST", body: JSON.stringify({ nodeName, operation, body }), signal };
   let denial: unknown;
-  for (const { tunnel } of [preferred, ...pool.connected().filter(({ url }) => url !== preferred.url)])
+  for (const { tunnel } of [preferred, ...pool.connectedServers().filter(({ url }) => url !== preferred.url)])
     try {
       return await operationBody(nodeName, fetchViaTunnel(tunnel, "api", agentPaths.volumes, init));
     } catch (error) {
@@ -192,7 +192,7 @@ async function syncWithCluster(
   signal: AbortSignal,
 ): Promise<void> {
   const post = async (path: string, body: unknown): Promise<unknown> => {
-    const { tunnel } = await pool.preferred();
+    const { tunnel } = await pool.preferredServer();
     const response = await fetchViaTunnel(tunnel, "api", path, { method: "POST", body: JSON.stringify(body), signal });
     const text = await response.text();
     if (!response.ok) throw readStatus(response.status, text);

@@ -180,9 +180,9 @@ async function join(config: Config, env: IdentityEnv, key: string, signal: Abort
       "this agent has not joined a cluster yet: start it with --server https://ADDRESS:6443 and --token TOKEN. " +
         'To get a token, run "wherry token create --role agent" on that server',
     );
-  const applicant = { nodeName, publicKeyPem: await env.pki.publicKeyOf(key), ingress: wantsIngress(config) };
+  const joiningNode = { nodeName, publicKeyPem: await env.pki.publicKeyOf(key), ingress: wantsIngress(config) };
   const grant = await requestJoin(
-    { server, token, role: "agent", path: agentPaths.join, applicant, responseSchema: AgentGrant },
+    { server, token, role: "agent", path: agentPaths.join, joiningNode, responseSchema: AgentGrant },
     env,
     signal,
   );

@@ -23,13 +23,13 @@ export interface OfflineCacheOptions extends Pick<Env, "disk" | "log"> {
 }
 
 /** Identifies the object that an entry caches. The entry is retained while a pod needs that object. */
-const Subject = z.object({ plural: z.string(), namespace: z.string(), name: z.string() });
-type Subject = z.infer<typeof Subject>;
+const ObjectRef = z.object({ plural: z.string(), namespace: z.string(), name: z.string() });
+type ObjectRef = z.infer<typeof ObjectRef>;
 /** The content of a cache file. `object` is null if the server responded with NotFound. */
-const Entry = z.object({ epoch: z.string(), subject: Subject, object: z.unknown() });
+const Entry = z.object({ epoch: z.string(), subject: ObjectRef, object: z.unknown() });
 
 interface IndexEntry {
-  readonly subject: Subject;
+  readonly subject: ObjectRef;
   /** A hash of the file's content, so that only changes are written. */
   readonly digest: string;
   /** Set only for a PersistentVolumeClaim. */
@@ -48,12 +48,12 @@ const cachedResources: ReadonlySet<string> = new Set([
   "persistentvolumes",
 ]);
 /** A marker entry that exists only while every pod of the node is cached. */
-const podListMarker: Subject = { plural: "podlist", namespace: "", name: "" };
+const podListMarker: ObjectRef = { plural: "podlist", namespace: "", name: "" };
 
 const hash = (text: string) => createHash("sha256").update(text).digest("hex").slice(0, 32);
-const fileOf = (subject: Subject, variant = "") =>
+const fileOf = (subject: ObjectRef, variant = "") =>
   hash(JSON.stringify([subject.plural, subject.namespace, subject.name, variant]));
-const podSubject = ({ metadata }: Observed<Pod>): Subject => ({
+const podRef = ({ metadata }: Observed<Pod>): ObjectRef => ({
   plural: "pods",
   namespace: metadata.namespace ?? "",
   name: metadata.uid,
@@ -77,29 +77,29 @@ function entryOf({ verb, resource: { plural }, namespace = "", name = "", subres
 
 /** Wraps the kubelet's transport. The kubelet must list and watch only the pods of this node through it. */
 export class OfflineCache implements Transport {
-  readonly #inner: Transport;
+  readonly #transport: Transport;
   readonly #options: OfflineCacheOptions;
   /** The cached entries, by file name. */
   readonly #index = new Map<string, IndexEntry>();
   /** The last queued file operation. Operations are chained on this promise, so that they run one at a time. */
-  #lastChange: Promise<unknown>;
+  #lastOperation: Promise<unknown>;
   /** True if the kubelet's pods came from the cache, and so have no resourceVersion to watch from. */
   #isListStale = false;
   #hasWarned = false;
 
   constructor(inner: Transport, options: OfflineCacheOptions) {
-    this.#inner = inner;
+    this.#transport = inner;
     this.#options = options;
-    this.#lastChange = this.#load().catch((error: unknown) => this.#resetAfterError(error));
+    this.#lastOperation = this.#load().catch((error: unknown) => this.#resetAfterError(error));
   }
 
   async send(call: ApiCall, signal?: AbortSignal): Promise<unknown> {
     if (call.verb === "list" && call.resource.plural === "pods") return this.#listPods(call, signal);
     const entry = entryOf(call);
-    if (entry === undefined) return this.#inner.send(call, signal);
+    if (entry === undefined) return this.#transport.send(call, signal);
     const { subject, file } = entry;
     try {
-      const object = await this.#inner.send(call, signal);
+      const object = await this.#transport.send(call, signal);
       // Do not cache CSI volumes: the object specifies which node may use the volume, so a stale copy could start a pod
       // on the wrong node.
       const isCsi = subject.plural === "persistentvolumes" && fieldOf(fieldOf(object, "spec"), "csi") !== undefined;
@@ -115,7 +115,7 @@ export class OfflineCache implements Transport {
   }
 
   async *watch(call: WatchCall, signal: AbortSignal): AsyncIterable<TransportEvent> {
-    if (call.resource.plural !== "pods") return yield* this.#inner.watch(call, signal);
+    if (call.resource.plural !== "pods") return yield* this.#transport.watch(call, signal);
     if (this.#isListStale) {
       // Open a watch only to wait for a server. Once an event arrives, fail with 410, so that the kubelet lists its
       // pods again.
@@ -125,13 +125,13 @@ export class OfflineCache implements Transport {
         sendInitialEvents: "true",
         resourceVersionMatch: "NotOlderThan",
       };
-      for await (const _ of this.#inner.watch({ ...call, query }, signal))
+      for await (const _ of this.#transport.watch({ ...call, query }, signal))
         throw new StatusError(410, "Expired", "the pods were read from the offline cache");
       return;
     }
-    for await (const event of this.#inner.watch(call, signal)) {
+    for await (const event of this.#transport.watch(call, signal)) {
       const pod = asPod(event.object);
-      if (event.type === "DELETED") await this.#runExclusive(() => this.#dropPods([fileOf(podSubject(pod))]));
+      if (event.type === "DELETED") await this.#runExclusive(() => this.#dropPods([fileOf(podRef(pod))]));
       else if (event.type !== "BOOKMARK") await this.#runExclusive(() => this.#putPod(pod));
       yield event;
     }
@@ -146,14 +146,14 @@ export class OfflineCache implements Transport {
     const { limit: _, ...query } = call.query ?? {};
     let list: unknown;
     try {
-      list = await this.#inner.send({ ...call, query }, signal);
+      list = await this.#transport.send({ ...call, query }, signal);
     } catch (error) {
       const items = isUnavailable(error) ? await this.#runExclusive(() => this.#cachedPods()) : undefined;
       if (!isUnavailable(error)) throw error;
       // No pods are cached, so the request must wait for a server. Set `limit`, which makes pool_transport.ts wait for
       // a connection. A limit of 0 still returns all pods.
       if (items === undefined)
-        return this.#recordPods(await this.#inner.send({ ...call, query: { ...query, limit: "0" } }, signal));
+        return this.#recordPods(await this.#transport.send({ ...call, query: { ...query, limit: "0" } }, signal));
       this.#isListStale = true;
       return { metadata: {}, items };
     }
@@ -166,7 +166,7 @@ export class OfflineCache implements Transport {
     const pods = Array.isArray(items) ? items.map(asPod) : [];
     await this.#runExclusive(async () => {
       for (const pod of pods) await this.#putPod(pod);
-      const listedFiles = new Set(pods.map((pod) => fileOf(podSubject(pod))));
+      const listedFiles = new Set(pods.map((pod) => fileOf(podRef(pod))));
       await this.#dropPods(this.#filesOf("pods").filter((file) => !listedFiles.has(file)));
       await this.#put(fileOf(podListMarker), podListMarker, true);
     });
@@ -179,7 +179,7 @@ export class OfflineCache implements Transport {
   }
 
   async #putPod(pod: Observed<Pod>): Promise<void> {
-    const subject = podSubject(pod);
+    const subject = podRef(pod);
     const file = fileOf(subject);
     if (!this.#index.has(file)) {
       // Evict the new pod's PVCs and PersistentVolumes from the cache. A volume may have been put on hold (blocked for
@@ -203,7 +203,7 @@ export class OfflineCache implements Transport {
     await this.#remove(files);
     const entries = [...this.#index];
     const pods = entries.flatMap(([, { subject, references }]) => (references ? [{ ...subject, ...references }] : []));
-    const isNeeded = ({ plural, namespace, name }: Subject): boolean => {
+    const isNeeded = ({ plural, namespace, name }: ObjectRef): boolean => {
       const namespacePods = pods.filter((pod) => pod.namespace === namespace);
       if (plural === "secrets") return namespacePods.some(({ secrets }) => secrets.has(name));
       if (plural === "configmaps") return namespacePods.some(({ configMaps }) => configMaps.has(name));
@@ -226,7 +226,7 @@ export class OfflineCache implements Transport {
     return Entry.parse(JSON.parse(new TextDecoder().decode(await disk.readFile(`${directory}/${file}`)))).object;
   }
 
-  async #put(file: string, subject: Subject, object: unknown): Promise<void> {
+  async #put(file: string, subject: ObjectRef, object: unknown): Promise<void> {
     const { disk, directory, epoch } = this.#options;
     // Omit the Service list's resourceVersion, which changes with every write to the store and would cause needless
     // writes to the file.
@@ -238,7 +238,7 @@ export class OfflineCache implements Transport {
     this.#addToIndex(file, subject, object, text);
   }
 
-  #addToIndex(file: string, subject: Subject, object: unknown, text: string): void {
+  #addToIndex(file: string, subject: ObjectRef, object: unknown, text: string): void {
     const pod = subject.plural === "pods" ? asPod(object) : undefined;
     const volumeName = fieldOf(fieldOf(object, "spec"), "volumeName");
     this.#index.set(file, {
@@ -269,8 +269,8 @@ export class OfflineCache implements Transport {
 
   /** Runs `work` after all earlier file operations. If it fails, clears the cache and resolves with undefined. */
   #runExclusive<T>(work: () => Promise<T>): Promise<T | undefined> {
-    const result = this.#lastChange.then(work).catch((error: unknown) => this.#resetAfterError(error));
-    this.#lastChange = result;
+    const result = this.#lastOperation.then(work).catch((error: unknown) => this.#resetAfterError(error));
+    this.#lastOperation = result;
     return result;
   }
 

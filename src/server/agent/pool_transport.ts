@@ -36,7 +36,7 @@ export function poolTransport(pool: ServerPool, userAgent: string, rewrite?: (pa
       // Only informers send paged lists. Wait for a connection instead of failing, so that the informer does not back
       // off.
       if (call.query?.limit !== undefined) await pool.untilConnected(signal ?? new AbortController().signal);
-      const server = await pool.preferred();
+      const server = await pool.preferredServer();
       try {
         return await transportTo(server).send(call, signal);
       } catch (error) {
@@ -54,17 +54,17 @@ export function poolTransport(pool: ServerPool, userAgent: string, rewrite?: (pa
       // Waiting here, rather than failing, lets an informer resume without its back-off.
       await pool.untilConnected(signal);
       if (signal.aborted) return;
-      const server = await pool.preferred();
+      const server = await pool.preferredServer();
       const watch = abortedWith(signal);
       const end = () => watch.abort();
-      server.superseded.addEventListener("abort", end);
-      if (server.superseded.aborted) end();
+      server.supersededSignal.addEventListener("abort", end);
+      if (server.supersededSignal.aborted) end();
       try {
         yield* transportTo(server).watch(call, watch.signal);
       } catch (error) {
         if (!watch.signal.aborted) throw error;
       } finally {
-        server.superseded.removeEventListener("abort", end);
+        server.supersededSignal.removeEventListener("abort", end);
         end();
       }
     },

@@ -16,7 +16,7 @@ export interface ServerPoolOptions extends Pick<Env, "clock" | "random" | "log" 
   /** Identifies this host to the servers, which use the ID to detect cloned hosts. It is sent as an HTTP header. */
   readonly hostId: string;
   /** Called if a server reports that this agent was removed from the cluster, or that it is a clone. */
-  rejected(error: StatusError): void;
+  onRejected(error: StatusError): void;
 }
 
 export interface ConnectedServer {
@@ -27,7 +27,7 @@ export interface ConnectedServer {
 /** The server that gets API requests. */
 export interface PreferredServer extends ConnectedServer {
   /** Aborted when this server stops being the preferred server. */
-  readonly superseded: AbortSignal;
+  readonly supersededSignal: AbortSignal;
 }
 
 const dialTimeoutMs = 10_000;
@@ -83,7 +83,7 @@ export class ServerPool {
     return [...this.#dialers.keys()];
   }
 
-  connected(): ConnectedServer[] {
+  connectedServers(): ConnectedServer[] {
     return [...this.#connected].map(([url, tunnel]) => ({ url, tunnel }));
   }
 
@@ -91,7 +91,7 @@ export class ServerPool {
    * Returns the preferred server, waiting briefly for a connection if needed. Throws StatusError 503 if no server is
    * connected.
    */
-  async preferred(): Promise<PreferredServer> {
+  async preferredServer(): Promise<PreferredServer> {
     const { clock } = this.#options;
     const remainingMs = this.#preferredSinceMs + reconnectGraceMs - clock.monotonicMs();
     if (this.#preferred === undefined && remainingMs > 0) {
@@ -123,7 +123,7 @@ export class ServerPool {
    */
   reportFailure(server: PreferredServer): void {
     const urls = [...this.#connected.keys()];
-    if (server.superseded.aborted || urls.length < 2) return;
+    if (server.supersededSignal.aborted || urls.length < 2) return;
     if (this.#options.clock.monotonicMs() - this.#preferredSinceMs < minSwitchIntervalMs) return;
     this.#prefer(urls[(urls.indexOf(server.url) + 1) % urls.length]);
   }
@@ -133,7 +133,7 @@ export class ServerPool {
     const previous = this.#preferred;
     const tunnel = url === undefined ? undefined : this.#connected.get(url);
     const abort = new AbortController();
-    this.#preferred = url && tunnel ? { server: { url, tunnel, superseded: abort.signal }, abort } : undefined;
+    this.#preferred = url && tunnel ? { server: { url, tunnel, supersededSignal: abort.signal }, abort } : undefined;
     this.#preferredSinceMs = clock.monotonicMs();
     previous?.abort.abort();
     if (this.#signal.aborted) return;
@@ -149,7 +149,7 @@ export class ServerPool {
    * throws.
    */
   async #stayConnected(url: string, signal: AbortSignal): Promise<void> {
-    const { clock, random, log, rejected } = this.#options;
+    const { clock, random, log, onRejected } = this.#options;
     for (let failures = 0; !signal.aborted; ) {
       try {
         const reason = await this.#runTunnel(url, await this.#dial(url, signal), signal);
@@ -158,7 +158,7 @@ export class ServerPool {
       } catch (error) {
         if (signal.aborted) return;
         if (error instanceof StatusError && [removedReason, clonedReason].includes(error.reason))
-          return rejected(error);
+          return onRejected(error);
         const level = failures++ === 0 ? "warn" : "debug";
         log[level]("cannot connect to a server; retrying", { server: url, error: describeError(error) });
       }

@@ -48,8 +48,8 @@ export interface AgentHub {
 
 /** Adds the agents' routes and member operations to the API port. */
 export interface AgentApiWrappers {
-  handler(api: HttpHandler): HttpHandler;
-  clusterService(members: ClusterService): ClusterService;
+  wrapHandler(api: HttpHandler): HttpHandler;
+  wrapClusterService(members: ClusterService): ClusterService;
 }
 
 /** Loads the registry of agents and starts the hub. Throws ConfigError if an agent has this server's name. */
@@ -80,7 +80,7 @@ export async function openAgentHub(
   // With an external etcd, a server that is down has no URL and therefore no node record. It still has a reachability
   // state, so check that too.
   const isServer = (name: string) =>
-    name === nodeName || records.get(name)?.role === "server" || datastore.servers.reachability(name) !== undefined;
+    name === nodeName || records.get(name)?.role === "server" || datastore.servers.isReachable(name) !== undefined;
   const podCidrs = new PodCidrs({ registry, client, clusterCidr: config.clusterCidr, isServer });
   const volumeCalls = new AgentVolumeCalls(client);
   return {
@@ -143,14 +143,14 @@ export async function openAgentHub(
         enrollment,
         registry,
         tunnels,
-        hosts: hostGate,
+        hostGate,
         volumeCalls,
         volumes,
         client: admin,
       };
       return {
-        handler: (inner) => withAgentRoutes(inner, routeOptions),
-        clusterService: (members) => ({
+        wrapHandler: (inner) => withAgentRoutes(inner, routeOptions),
+        wrapClusterService: (members) => ({
           ...members,
           // An agent needs a join token even with an external etcd, where servers join without a token.
           createToken: (request) =>

@@ -56,7 +56,7 @@ export class Enrollment {
     const { nodeName: name, publicKeyPem: publicKey } = request;
     await useFormat(client, "agents");
     // Check the key before any write, so that an unusable key does not reserve the name.
-    await this.certificateOf({ name, id: "", publicKeyPem: publicKey }).catch((cause: unknown) => {
+    await this.issueCertificate({ name, id: "", publicKeyPem: publicKey }).catch((cause: unknown) => {
       throw badRequest("publicKeyPem is not a usable public key", cause);
     });
     const record = await withStatusErrors(
@@ -71,7 +71,7 @@ export class Enrollment {
         if (!isAlreadyExists(error)) throw error;
       });
     log.info("an agent joined", { agent: name });
-    const certificatePem = await this.certificateOf(record);
+    const certificatePem = await this.issueCertificate(record);
     return { certificatePem, caPem: ca.certificatePem, settings: this.settingsOf(record) };
   }
 
@@ -99,7 +99,7 @@ export class Enrollment {
     return recordWith(await podCidrs.allocate(name, (podCidr, stale) => registry.add(recordWith(podCidr), stale)));
   }
 
-  certificateOf({ name, id, publicKeyPem }: Pick<AgentRecord, "name" | "id" | "publicKeyPem">): Promise<string> {
+  issueCertificate({ name, id, publicKeyPem }: Pick<AgentRecord, "name" | "id" | "publicKeyPem">): Promise<string> {
     const { pki, ca } = this.#options;
     return pki.issueForKey(ca, publicKeyPem, {
       commonName: userPrefix + name,
@@ -144,7 +144,7 @@ export class Enrollment {
   }
 
   /** Revokes the agent's access to the Secrets of Ingresses, and resolves with the updated record. */
-  async dropIngress(record: AgentRecord): Promise<AgentRecord> {
+  async revokeIngressAccess(record: AgentRecord): Promise<AgentRecord> {
     await this.#updateRecord(record.name, (stored) =>
       stored.id === record.id ? { ...stored, ingress: false } : stored,
     );

@@ -28,7 +28,7 @@ const probeStepMs = 100;
  * How long a host has to connect and to appear in the store. The time starts when this server starts, or when the host
  * is admitted.
  */
-const settleMs = 5000;
+const connectGraceMs = 5000;
 /**
  * How long the original host must be disconnected before a known clone may take over. The delay stops the clone from
  * taking over while the original merely restarts or reboots.
@@ -44,7 +44,10 @@ export class HostGate {
    * For each agent: the ID of its recorded host, when this server first saw that ID, and when the agent lost its last
    * tunnel.
    */
-  readonly #hostStates = new Map<string, { host: string | undefined; sinceMs: number; lostMs: number | undefined }>();
+  readonly #hostStates = new Map<
+    string,
+    { hostId: string | undefined; sinceMs: number; disconnectedAtMs: number | undefined }
+  >();
 
   constructor(options: HostGateOptions) {
     this.#options = options;
@@ -65,7 +68,7 @@ export class HostGate {
     const recordedHost = registry.get(name)?.host;
     // Admit the recorded host without a write, so that an agent can reconnect while the store has no quorum.
     if ((recordedHost?.id ?? "") === host.id) return;
-    if (recordedHost !== undefined) this.#requireSettled(agent, recordedHost, host);
+    if (recordedHost !== undefined) this.#requireGracePeriodOver(agent, recordedHost, host);
     const stored = await registry.read(name);
     const recordChangedError = retryLaterError(`the record of the agent "${name}" has just changed`);
     if (stored?.record.id !== agent.id) throw recordChangedError;
@@ -107,14 +110,14 @@ export class HostGate {
   }
 
   /** Throws 503 if it is too early for `host` to replace the recorded host, which may still reconnect. */
-  #requireSettled({ name, clone }: AgentRecord, recordedHost: AgentHost, host: AgentHost): void {
+  #requireGracePeriodOver({ name, clone }: AgentRecord, recordedHost: AgentHost, host: AgentHost): void {
     // Refresh first: tunnels are also lost when their server fails, and that causes no change in the store.
     this.#updateHostStates();
     const nowMs = this.#options.clock.monotonicMs();
-    const { sinceMs = this.#startedMs, lostMs = nowMs } = this.#hostStates.get(name) ?? {};
-    if (nowMs - sinceMs < settleMs)
+    const { sinceMs = this.#startedMs, disconnectedAtMs = nowMs } = this.#hostStates.get(name) ?? {};
+    if (nowMs - sinceMs < connectGraceMs)
       throw retryLaterError(`waiting for the last host of the agent "${name}" to connect`);
-    if (clone?.id === host.id && nowMs - lostMs < cloneWaitMs)
+    if (clone?.id === host.id && nowMs - disconnectedAtMs < cloneWaitMs)
       throw retryLaterError(
         `this host was rejected as a clone of the agent "${name}". It is admitted once the other host ` +
           `(${recordedHost.address}) has been disconnected for ${cloneWaitMs / 60_000} minutes`,
@@ -127,9 +130,9 @@ export class HostGate {
     for (const name of this.#hostStates.keys()) if (registry.get(name) === undefined) this.#hostStates.delete(name);
     for (const { name, host } of registry.list()) {
       const before = this.#hostStates.get(name);
-      const sinceMs = before !== undefined && before.host === host?.id ? before.sinceMs : nowMs;
-      const lostMs = tunnels.serversOf(name).length > 0 ? undefined : (before?.lostMs ?? nowMs);
-      this.#hostStates.set(name, { host: host?.id, sinceMs, lostMs });
+      const sinceMs = before !== undefined && before.hostId === host?.id ? before.sinceMs : nowMs;
+      const disconnectedAtMs = tunnels.serversOf(name).length > 0 ? undefined : (before?.disconnectedAtMs ?? nowMs);
+      this.#hostStates.set(name, { hostId: host?.id, sinceMs, disconnectedAtMs });
     }
   }
 }

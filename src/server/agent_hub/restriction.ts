@@ -165,13 +165,13 @@ export class AgentRestriction implements AdmissionPlugin {
     const addressesInUse: AddressesInUse = {
       serverName,
       clusterCidrs,
-      observed: tunnelSources.length > 0 ? tunnelSources : [registry.get(agent)?.host?.address ?? ""],
+      tunnelSourceAddresses: tunnelSources.length > 0 ? tunnelSources : [registry.get(agent)?.host?.address ?? ""],
       otherNodes: nodes.items
         .filter(({ metadata }) => metadata.name !== agent)
         .map(({ metadata, status }) => ({
           name: metadata.name,
           addresses: status.addresses ?? [],
-          roamsFrom:
+          roamingSourceAddress:
             metadata.annotations?.[roamingAnnotation] === "true"
               ? registry.get(metadata.name)?.host?.address
               : undefined,

@@ -35,7 +35,7 @@ export interface AgentRoutesOptions {
   readonly registry: AgentRegistry;
   readonly routeSecrets: RouteSecrets;
   readonly tunnels: AgentTunnels;
-  readonly hosts: HostGate;
+  readonly hostGate: HostGate;
   readonly volumeCalls: AgentVolumeCalls;
   readonly volumes: VolumeService;
   /** A client with administrator rights. */
@@ -45,7 +45,7 @@ export interface AgentRoutesOptions {
 
 /** Wraps the `api` handler with the routes for agents. The requests of all other clients pass through unchanged. */
 export function withAgentRoutes(api: HttpHandler, options: AgentRoutesOptions): HttpHandler {
-  const { enrollment, registry, tunnels, hosts, volumeCalls, volumes, client, clock } = options;
+  const { enrollment, registry, tunnels, hostGate, volumeCalls, volumes, client, clock } = options;
 
   const join = async (request: Request) => {
     const token = /^Bearer +(\S+) *$/i.exec(request.headers.get("authorization") ?? "")?.[1] ?? "";
@@ -59,11 +59,11 @@ export function withAgentRoutes(api: HttpHandler, options: AgentRoutesOptions): 
     switch (`${request.method} ${url.pathname}`) {
       case `POST ${agentPaths.sync}`: {
         const { ingress } = await readJson(request, AgentSyncRequest);
-        const updatedAgent = agent.ingress && !ingress ? await enrollment.dropIngress(agent) : agent;
+        const updatedAgent = agent.ingress && !ingress ? await enrollment.revokeIngressAccess(agent) : agent;
         return jsonResponse(200, enrollment.settingsOf(updatedAgent));
       }
       case `POST ${agentPaths.certificate}`:
-        return jsonResponse(200, { certificatePem: await enrollment.certificateOf(agent) });
+        return jsonResponse(200, { certificatePem: await enrollment.issueCertificate(agent) });
       case `POST ${agentPaths.volumes}`: {
         const { body, ...target } = await readJson(request, AgentVolumeCall);
         await volumeCalls.authorize(agent.name, { ...target, body });
@@ -115,7 +115,7 @@ export function withAgentRoutes(api: HttpHandler, options: AgentRoutesOptions): 
     if (pathname !== agentPaths.tunnel || request.headers.get("upgrade") !== tunnelProtocol)
       throw badRequest(`an agent can upgrade a connection only to ${tunnelProtocol}, at ${agentPaths.tunnel}`);
     const host = { id: request.headers.get(hostHeader)?.slice(0, 64) ?? "", address: peer.address };
-    await hosts.admit(agent, host);
+    await hostGate.admit(agent, host);
     return {
       switchTo: new Headers({ connection: "Upgrade", upgrade: tunnelProtocol }),
       async serveRaw(connection) {
@@ -130,7 +130,7 @@ export function withAgentRoutes(api: HttpHandler, options: AgentRoutesOptions): 
         });
         const unsubscribe = onRevoked(agent, () => tunnel.close("its rights were revoked"));
         const unsubscribeHost = onReplaced(agent, host.id, () => tunnel.close("another host has taken its place"));
-        await tunnels.hold(agent.name, host, tunnel).finally(unsubscribe).finally(unsubscribeHost);
+        await tunnels.registerUntilClosed(agent.name, host, tunnel).finally(unsubscribe).finally(unsubscribeHost);
       },
     };
   };

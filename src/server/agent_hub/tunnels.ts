@@ -11,12 +11,12 @@ import type { AgentHost, AgentRegistry } from "./registry.ts";
 
 export interface AgentTunnelsOptions extends Pick<Env, "clock" | "log"> {
   readonly registry: AgentRegistry;
-  readonly servers: Pick<Servers, "reachability" | "urlOf">;
+  readonly servers: Pick<Servers, "isReachable" | "urlOf">;
   /** The name of this server. */
   readonly nodeName: string;
 }
 
-export interface HeldTunnel {
+export interface OpenTunnel {
   readonly tunnel: Tunnel;
   readonly host: AgentHost;
 }
@@ -34,7 +34,7 @@ export class AgentTunnels {
    * The open tunnels of each agent, oldest first. An agent has several if it knows this server by several addresses, or
    * has just reconnected.
    */
-  readonly #tunnels = new Map<string, readonly HeldTunnel[]>();
+  readonly #tunnels = new Map<string, readonly OpenTunnel[]>();
   #wake = () => {};
 
   constructor(options: AgentTunnelsOptions) {
@@ -42,7 +42,7 @@ export class AgentTunnels {
   }
 
   /** Registers the tunnel for as long as it is open. Resolves when it has closed. */
-  async hold(agent: string, host: AgentHost, tunnel: Tunnel): Promise<void> {
+  async registerUntilClosed(agent: string, host: AgentHost, tunnel: Tunnel): Promise<void> {
     const { log } = this.#options;
     const { address } = host;
     this.#tunnels.set(agent, [...this.tunnelsTo(agent), { tunnel, host }]);
@@ -57,12 +57,12 @@ export class AgentTunnels {
   }
 
   /** Returns this server's newest tunnel to the agent. */
-  to(agent: string): Tunnel | undefined {
+  newestTunnelTo(agent: string): Tunnel | undefined {
     return this.#tunnels.get(agent)?.at(-1)?.tunnel;
   }
 
   /** All of this server's own tunnels to the agent. */
-  tunnelsTo(agent: string): readonly HeldTunnel[] {
+  tunnelsTo(agent: string): readonly OpenTunnel[] {
     return this.#tunnels.get(agent) ?? [];
   }
 
@@ -79,7 +79,7 @@ export class AgentTunnels {
   /** The reachable servers that have a tunnel to the agent, sorted. */
   serversOf(agent: string): string[] {
     const { registry, servers, nodeName } = this.#options;
-    const others = registry.serversOf(agent).filter((name) => name !== nodeName && servers.reachability(name) === true);
+    const others = registry.serversOf(agent).filter((name) => name !== nodeName && servers.isReachable(name) === true);
     return [...others, ...(this.#tunnels.has(agent) ? [nodeName] : [])].sort();
   }
 
@@ -105,7 +105,9 @@ export class AgentTunnels {
     const unsubscribe = registry.onChange(wake);
     signal.addEventListener("abort", wake, { once: true });
     while (!signal.aborted) {
-      const connected = new Map([...this.#tunnels].map(([agent, held]) => [agent, held.at(-1)?.host.id ?? ""]));
+      const connected = new Map(
+        [...this.#tunnels].map(([agent, openTunnels]) => [agent, openTunnels.at(-1)?.host.id ?? ""]),
+      );
       const published = registry.tunnelsOf(nodeName);
       if (connected.size === published.size && [...connected].every(([agent, host]) => published.get(agent) === host)) {
         await new Promise<void>((resolve) => {

@@ -41,7 +41,7 @@ export class AgentVolumeCalls {
    * Runs an operation on an agent by calling `send`. Until the response ends, the agent may call the operations that
    * `delegatedOperations` lists for it.
    */
-  delegating(
+  runWithDelegation(
     request: NodeOperationRequest,
     send: () => Promise<AsyncIterable<Uint8Array>>,
   ): Promise<AsyncIterable<Uint8Array>> {

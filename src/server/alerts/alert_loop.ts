@@ -89,7 +89,7 @@ class AlertLoop {
     const targets = settings.to.map((target) => this.#notifier.idOf(target));
     const state = mergeFindings(withTargets(this.#report.state ?? noAlerts, targets), findings, settings, clock.now());
     this.#report = { ...this.#report, state };
-    await this.#waitBriefly(this.#notifier.start(state, settings));
+    await this.#waitBriefly(this.#notifier.startDueDeliveries(state, settings));
     await this.#recordDeliveries(secret, settings);
     if (!this.#notifier.isStuck()) void this.#sendHeartbeat(settings, secret);
   }
@@ -104,7 +104,7 @@ class AlertLoop {
 
   /** Stores the results of finished deliveries. */
   async #recordDeliveries(secret: Observed<Secret>, settings: AlertSettings): Promise<void> {
-    const { state, problem } = this.#notifier.collect(this.#report.state ?? noAlerts, settings);
+    const { state, problem } = this.#notifier.collectResults(this.#report.state ?? noAlerts, settings);
     if (problem !== undefined && problem !== this.#report.problem) this.#warn(secret, "AlertNotSent", problem);
     this.#report = { ...this.#report, state, problem };
     await this.#write();

@@ -11,7 +11,7 @@ import { nextBackoffMs } from "../../lib/backoff.ts";
 interface Failure {
   readonly sinceMs: number;
   readonly backoffMs: number;
-  readonly untilMs: number;
+  readonly retryAtMs: number;
   readonly reason: string;
 }
 
@@ -34,7 +34,7 @@ const maxRetryAfterMs = 3_600_000;
 export class Notifier {
   readonly #context: DeliveryContext;
   readonly #failures = new Map<string, Failure>();
-  /** The deliveries by target ID. An entry stays until `collect` has taken its result. */
+  /** The deliveries by target ID. An entry stays until `collectResults` has taken its result. */
   readonly #deliveries = new Map<string, Delivery>();
 
   constructor(context: DeliveryContext) {
@@ -55,7 +55,7 @@ export class Notifier {
   }
 
   /** Starts the deliveries that are due. Resolves when they have finished, and never throws. */
-  async start(state: AlertState, settings: AlertSettings): Promise<void> {
+  async startDueDeliveries(state: AlertState, settings: AlertSettings): Promise<void> {
     const { clock } = this.#context;
     const timeZone = clock.timeZone ?? "UTC";
     const ms = clock.now();
@@ -67,7 +67,7 @@ export class Notifier {
     await Promise.all(
       settings.to.map(async (target) => {
         const id = this.idOf(target);
-        const isBackingOff = clock.monotonicMs() < (this.#failures.get(id)?.untilMs ?? 0);
+        const isBackingOff = clock.monotonicMs() < (this.#failures.get(id)?.retryAtMs ?? 0);
         const message = busy.has(id) || isBackingOff ? undefined : messageFor(id, state, settings, now);
         if (message === undefined) return;
         const delivery: Delivery = { message, startedMs: ms, status: "pending" };
@@ -78,7 +78,7 @@ export class Notifier {
   }
 
   /** Returns `previousState` with the finished deliveries recorded in it. `problem` describes the failing targets. */
-  collect(
+  collectResults(
     previousState: AlertState,
     settings: AlertSettings,
   ): { readonly state: AlertState; readonly problem: string | undefined } {
@@ -104,8 +104,13 @@ export class Notifier {
       const failure = this.#failures.get(id);
       const backoffMs = nextBackoffMs(failure?.backoffMs ?? 0, maxBackoffMs, minBackoffMs);
       const requestedMs = error instanceof DeliveryRejected ? (error.retryAfterMs ?? 0) : 0;
-      const untilMs = nowMs + Math.max(backoffMs, Math.min(requestedMs, maxRetryAfterMs));
-      this.#failures.set(id, { sinceMs: failure?.sinceMs ?? nowMs, backoffMs, untilMs, reason: describeError(error) });
+      const retryAtMs = nowMs + Math.max(backoffMs, Math.min(requestedMs, maxRetryAfterMs));
+      this.#failures.set(id, {
+        sinceMs: failure?.sinceMs ?? nowMs,
+        backoffMs,
+        retryAtMs,
+        reason: describeError(error),
+      });
       return "failed";
     }
   }

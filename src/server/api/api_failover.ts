@@ -10,12 +10,12 @@ import { abortAfter, nextAlignedTick } from "../../env/clock.ts";
 import type { Env } from "../../env/env.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import type { Servers } from "../members/membership.ts";
-import type { ApiUser } from "../rpc/earlier_servers.ts";
+import type { ApiUser } from "../rpc/legacy_servers.ts";
 import type { Rpc } from "../rpc/open_rpc.ts";
 
 export interface ApiFailoverOptions extends Pick<Env, "clock" | "log"> {
   readonly servers: Pick<Servers, "failoverUrl" | "others">;
-  readonly rpc: Pick<Rpc, "apiAt">;
+  readonly rpc: Pick<Rpc, "apiClientFor">;
 }
 
 /**
@@ -38,7 +38,7 @@ export class ApiFailover {
   /** Returns a transport that uses `local` normally, and another server during a failover. Requests are not retried. */
   transport(local: Transport, user: ApiUser, userAgent: string): Transport {
     const { servers, rpc } = this.#options;
-    const remote = (server: string) => httpTransport({ http: rpc.apiAt(server, user), server, userAgent });
+    const remote = (server: string) => httpTransport({ http: rpc.apiClientFor(server, user), server, userAgent });
     return {
       send: (call, signal) => {
         const url = servers.failoverUrl();

@@ -59,12 +59,12 @@ export interface ApiPortEnv extends CallerRoutesEnv {
 export interface ApiPortOptions {
   readonly api: ApiServer;
   /** The layers in front of the API: aggregation, API Priority and Fairness, and the audit log. */
-  readonly front: RequestFilters;
+  readonly requestFilters: RequestFilters;
   readonly agents: AgentApiWrappers;
   readonly datastore: Datastore;
   readonly credentials: CredentialOptions;
   readonly rpc: Rpc;
-  readonly meters: ControllerMetrics;
+  readonly controllerMetrics: ControllerMetrics;
   readonly upgrades?: UpgradeService | undefined;
   readonly history: HistoryService | undefined;
   readonly images: () => ImageService | undefined;
@@ -79,12 +79,12 @@ export async function serveApi(
   env: ApiPortEnv,
   lifecycle: Lifecycle,
 ): Promise<{ readonly port: number; readonly clientAs: ClientAs }> {
-  const { api, front, datastore, rpc } = options;
+  const { api, requestFilters, datastore, rpc } = options;
   const { core, ca } = api;
   const { clock, disk, random, log } = env;
   const certificate = await loadCertificate(options, config, env);
   let isCreatingDefaultRoles = true;
-  void api.defaultRoles.then(() => {
+  void api.defaultRolesReady.then(() => {
     isCreatingDefaultRoles = false;
   });
   const clientAs: ClientAs = (identity, options) =>
@@ -93,7 +93,7 @@ export async function serveApi(
     core,
     kinds: api.kinds,
     refreshKinds: () => core.refreshKinds(),
-    ...front.http,
+    ...requestFilters.httpOptions,
     relay: env.httpRelay,
     random,
     authenticate: createAuthenticator(core.authentication.tokens),
@@ -110,7 +110,7 @@ export async function serveApi(
     clock,
     log: log.with({ area: "api" }),
     build: { version: env.version },
-    cluster: options.agents.clusterService(
+    cluster: options.agents.wrapClusterService(
       datastore.cluster === undefined
         ? externalEtcdClusterService(ca)
         : createClusterService({
@@ -133,13 +133,17 @@ export async function serveApi(
     routes: withCallerClient([...callerRoutes(env, lifecycle), ...options.routes], clientAs),
     checks: healthChecks({
       store: datastore.store,
-      problem: datastore.problem,
-      isLoading: () => core.authorizer.loading !== undefined,
+      externalEtcdProblem: datastore.problem,
+      isLoadingRoles: () => core.authorizer.loading !== undefined,
       isCreatingDefaultRoles: () => isCreatingDefaultRoles,
       stopSignal: lifecycle.stopSignal,
     }),
     metrics: async () =>
-      exposition([...options.meters.families(), ...api.requests.families(), ...front.families()]) +
+      exposition([
+        ...options.controllerMetrics.families(),
+        ...api.requestMetrics.families(),
+        ...requestFilters.metricFamilies(),
+      ]) +
       // If the store cannot be read, omit the volume metrics instead of failing. The other metrics matter most in an
       // outage.
       (await volumeMetricsText(api.admin, env.clock).catch(() => "")),
@@ -169,7 +173,10 @@ export async function serveApi(
       tls: { ...certificate, clientCaPem: ca.certificatePem },
     },
     withWebhooks(
-      withPublicHost(rpc.serve(options.agents.handler(handlerWithConsole), handler), sessionCookie(cookieKey)),
+      withPublicHost(
+        rpc.withRpcRoute(options.agents.wrapHandler(handlerWithConsole), handler),
+        sessionCookie(cookieKey),
+      ),
       options.receiveWebhook,
     ),
   );

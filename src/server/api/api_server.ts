@@ -41,7 +41,7 @@ export interface ApiServer {
   readonly cipher: ValueCipher;
   readonly encryption: KeyRing;
   /** The request metrics of the clients below. */
-  readonly requests: ClientMetrics;
+  readonly requestMetrics: ClientMetrics;
   /** A client with administrator rights. */
   readonly admin: Client;
   /**
@@ -50,7 +50,7 @@ export interface ApiServer {
    */
   readonly takeoverClient: Client;
   /** Resolves when the default RBAC roles are up to date, or when updating them has failed. */
-  readonly defaultRoles: Promise<void>;
+  readonly defaultRolesReady: Promise<void>;
   /** A client for a Wherry component, acting as that user. Uses another server while this server's disk is full. */
   clientOf(name: string, group?: string): Client;
   /**
@@ -93,7 +93,7 @@ export async function openApiServer(
     serviceCidr: config.serviceCidr,
     nodePortRange: { first: config.nodePortRange.from, last: config.nodePortRange.to },
     tolerationSeconds: config.tolerationSeconds,
-    isServerReachable: (nodeName) => agents.tunnels.isConnected(nodeName) ?? servers.reachability(nodeName),
+    isServerReachable: (nodeName) => agents.tunnels.isConnected(nodeName) ?? servers.isReachable(nodeName),
     nodeRules: agents.nodeRules,
     admission: cluster === undefined ? [rejectBackupSchedules] : [],
     cipher,
@@ -109,7 +109,7 @@ export async function openApiServer(
   const ensureObjects = (addresses: readonly string[]) =>
     ensureSystemObjects(core, { serviceCidr: config.serviceCidr, addresses, port: config.httpsListenPort });
   await ensureObjects(servers.apiAddresses());
-  const defaultRoles = ensureDefaultRoles(core).catch((error: unknown) =>
+  const defaultRolesReady = ensureDefaultRoles(core).catch((error: unknown) =>
     log.warn("cannot update the default RBAC roles; retrying at the next start", {
       error: describeError(error),
     }),
@@ -122,7 +122,7 @@ export async function openApiServer(
     ),
   );
 
-  const requests = new ClientMetrics(clock, `${config.nodeIp}:${config.httpsListenPort}`);
+  const requestMetrics = new ClientMetrics(clock, `${config.nodeIp}:${config.httpsListenPort}`);
   const failover = new ApiFailover({ ...env, servers, rpc });
   lifecycle.run("api failover", failover.run(lifecycle.stopSignal));
   // Load the token signing keys now. If the disk fills up later, they could not be read in order to verify a token.
@@ -133,7 +133,7 @@ export async function openApiServer(
       componentIdentity(name, ...(group === undefined ? [] : [group])),
       fieldManagerOf(name),
     );
-    return new Client(requests.instrument(failover.transport(local, { name, group }, fieldManagerOf(name))));
+    return new Client(requestMetrics.instrument(failover.transport(local, { name, group }, fieldManagerOf(name))));
   };
   const encryption = new KeyRing(
     { credentials, cipher, callServers: rpc.callServers, reencrypt: () => core.reencrypt(), log },
@@ -149,10 +149,12 @@ export async function openApiServer(
     encryption,
     admin: clientOf("system:wherry", "system:masters"),
     takeoverClient: new Client(inProcessTransport(core, takeoverIdentity, fieldManagerOf(takeoverIdentity.name))),
-    defaultRoles,
-    requests,
+    defaultRolesReady,
+    requestMetrics,
     clientOf,
     leaderClient: (name, term) =>
-      new Client(requests.instrument(inProcessTransport(core, componentIdentity(name), fieldManagerOf(name), term))),
+      new Client(
+        requestMetrics.instrument(inProcessTransport(core, componentIdentity(name), fieldManagerOf(name), term)),
+      ),
   };
 }

@@ -33,16 +33,16 @@ export function frontProxyCertificate(
   cipher: ValueCipher,
   { pki, clock, ...credentials }: CredentialOptions & Pick<Env, "pki" | "clock">,
 ): () => Promise<KeyPair> {
-  let cached: { readonly pair: Promise<KeyPair>; readonly until: number } | undefined;
+  let cached: { readonly pair: Promise<KeyPair>; readonly expiresAtMs: number } | undefined;
   const load = async () => {
     const ca = await loadStoredCa(store, pki, frontProxyCa, cipher);
     const options = { ...credentials, nowMs: clock.now() };
     return loadCertificate(pki, ca, commonName, { commonName, usages: ["client"] }, options);
   };
   return () => {
-    if (cached && clock.monotonicMs() < cached.until) return cached.pair;
+    if (cached && clock.monotonicMs() < cached.expiresAtMs) return cached.pair;
     const pair = load();
-    cached = { pair, until: clock.monotonicMs() + cacheMs };
+    cached = { pair, expiresAtMs: clock.monotonicMs() + cacheMs };
     pair.catch(() => {
       cached = undefined;
     });

@@ -10,8 +10,8 @@ test("a server without a leader fails its readiness check, but not its liveness 
   const { store } = first;
   const checks = healthChecks({
     store,
-    problem: undefined,
-    isLoading: () => false,
+    externalEtcdProblem: undefined,
+    isLoadingRoles: () => false,
     isCreatingDefaultRoles: () => false,
     stopSignal: signal,
   });

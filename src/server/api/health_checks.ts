@@ -4,9 +4,9 @@ import type { Store } from "../../store/store.ts";
 export interface HealthState {
   readonly store: Pick<Store, "status">;
   /** A function that describes the external etcd's problem, if it has one. Undefined if the embedded store is used. */
-  readonly problem: (() => string | undefined) | undefined;
+  readonly externalEtcdProblem: (() => string | undefined) | undefined;
   /** True while the RBAC roles are being loaded. Requests wait until loading has finished. */
-  isLoading(): boolean;
+  isLoadingRoles(): boolean;
   /** True until the default roles have been written. */
   isCreatingDefaultRoles(): boolean;
   /** Aborted when the server shuts down. */
@@ -16,36 +16,40 @@ export interface HealthState {
 /** The checks of /readyz and /livez. They have Kubernetes' names, so that `?exclude=` works as usual. */
 export function healthChecks({
   store,
-  problem,
-  isLoading,
-  isCreatingDefaultRoles: isCreatingRoles,
+  externalEtcdProblem,
+  isLoadingRoles,
+  isCreatingDefaultRoles,
   stopSignal,
 }: HealthState): HealthCheck[] {
   return [
-    problem === undefined
+    externalEtcdProblem === undefined
       ? {
           name: "etcd",
           live: true,
           check: () => (store.status().alarm === "CORRUPT" ? "the store is corrupt: see the log" : undefined),
         }
       : // Not a liveness check, because restarting this server does not fix an external etcd.
-        { name: "etcd", live: false, check: problem },
+        { name: "etcd", live: false, check: externalEtcdProblem },
     {
       name: "etcd-readiness",
       live: false,
       check() {
         const { alarm, leaderId } = store.status();
         if (alarm === "NOSPACE") return "no space left for writes: free up disk space";
-        return problem === undefined && leaderId === 0n
+        return externalEtcdProblem === undefined && leaderId === 0n
           ? "no leader: too few servers are reachable for a quorum"
           : undefined;
       },
     },
-    { name: "informer-sync", live: false, check: () => (isLoading() ? "the RBAC roles are still loading" : undefined) },
+    {
+      name: "informer-sync",
+      live: false,
+      check: () => (isLoadingRoles() ? "the RBAC roles are still loading" : undefined),
+    },
     {
       name: "poststarthook/rbac/bootstrap-roles",
       live: false,
-      check: () => (isCreatingRoles() ? "the default RBAC roles are being created" : undefined),
+      check: () => (isCreatingDefaultRoles() ? "the default RBAC roles are being created" : undefined),
     },
     { name: "shutdown", live: false, check: () => (stopSignal.aborted ? "the server is shutting down" : undefined) },
   ];

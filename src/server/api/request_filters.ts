@@ -31,7 +31,7 @@ import { frontProxyCertificate, publishFrontProxy } from "./front_proxy.ts";
 
 export interface RequestFilters {
   /** The options to pass to `createHttpHandler`. */
-  readonly http: {
+  readonly httpOptions: {
     readonly aggregator: Aggregator;
     readonly flowControl: FlowControl;
     readonly audit?: Audit;
@@ -44,7 +44,7 @@ export interface RequestFilters {
    */
   readExtension(path: string): Promise<unknown>;
   /** Prometheus metrics on the availability of APIServices. */
-  families(): readonly Family[];
+  metricFamilies(): readonly Family[];
   /** Flushes the audit log. */
   close(): Promise<void>;
 }
@@ -115,13 +115,13 @@ export async function createRequestFilters(
   };
   const aggregator = new Aggregator({ ...extensions, apiServices: () => apiServices.list() });
   return {
-    http: {
+    httpOptions: {
       aggregator,
       flowControl,
       readPod: (namespace, name) => client.get(podKind, { namespace, name }),
       ...(auditing === undefined ? {} : { audit: auditing.audit }),
     },
-    families: () => [
+    metricFamilies: () => [
       {
         name: "aggregator_unavailable_apiservice",
         type: "gauge",

@@ -50,7 +50,7 @@ export async function openApiAddress(
   if (link === undefined) throw new ConfigError("--api-address is not supported in this environment");
   lifecycle.closeLast("API address", async () => link.close());
   await link.release();
-  const problem = await link.problem();
+  const problem = await link.whyCannotAnnounce();
   if (problem === undefined) return link;
   if ((await previousAddress(config, env)) !== apiAddress)
     throw new ConfigError(`cannot use --api-address ${apiAddress}: ${problem}`);
@@ -104,7 +104,7 @@ export async function startApiAddress(
       clock,
       log,
       ownAddress: config.nodeIp,
-      others: () => servers.others().map((url) => new URL(url).hostname),
+      otherAddresses: () => servers.others().map((url) => new URL(url).hostname),
       isEligible: () =>
         servers.failoverUrl() === undefined && (cluster === undefined || listMembers(cluster, clock).hasQuorum),
       confirmOwnQuorum,
@@ -142,10 +142,10 @@ export async function startApiAddress(
 
 async function rejectIfInUse(link: FloatingAddressLink, address: string, { clock }: Env): Promise<void> {
   for (let probes = 0; probes < 4; probes++) {
-    const { holder } = link.poll([]);
-    if (holder !== undefined)
+    const { holderMac } = link.poll([]);
+    if (holderMac !== undefined)
       throw new ConfigError(
-        `cannot use --api-address ${address}: the host with the MAC address ${holder} already uses it; choose an unused address outside the range of your DHCP server`,
+        `cannot use --api-address ${address}: the host with the MAC address ${holderMac} already uses it; choose an unused address outside the range of your DHCP server`,
       );
     await sleep(clock, 200);
   }

@@ -10,7 +10,7 @@ export interface ElectionOptions {
   /** The IP address of this server. */
   readonly ownAddress: string;
   /** Returns the IP addresses of the other servers. */
-  others(): readonly string[];
+  otherAddresses(): readonly string[];
   /** True if this server may be able to serve writes, and false if it is known that it cannot. */
   isEligible(): boolean;
   /** Resolves when this server has completed a linearizable read, which proves that it can reach a quorum. */
@@ -31,7 +31,7 @@ const staleQuorumMs = 800;
  * A server releases the address after this long without a quorum-confirmed read. This is longer than a Raft election
  * takes.
  */
-const unconfirmedLimitMs = 5000;
+const quorumTimeoutMs = 5000;
 /**
  * The ticks at which the address is announced, counted from when it was taken. There are several because neighbours may
  * miss an announcement.
@@ -45,25 +45,25 @@ interface ElectionState {
   readonly rank: number;
   readonly serverCount: number;
   /** The time since a quorum last confirmed a read. */
-  readonly unconfirmedMs: number;
+  readonly sinceQuorumMs: number;
   /** How long no other host has been seen with the address. */
-  readonly silentMs: number;
-  /** Whether the quorum or a neighbour responded during `silentMs`, which shows that this host's network works. */
+  readonly unclaimedMs: number;
+  /** Whether the quorum or a neighbour responded during `unclaimedMs`, which shows that this host's network works. */
   readonly isOnNetwork: boolean;
   /** The number of consecutive polls in which another host had the address too. */
   readonly conflicts: number;
 }
 
 function shouldHold(state: ElectionState): boolean {
-  const { rank, serverCount, unconfirmedMs, conflicts } = state;
-  if (!state.isEligible || unconfirmedMs > unconfirmedLimitMs) return false;
-  if (!state.isHolding) return state.isOnNetwork && state.silentMs >= takeAfterMs + rank * tickMs;
+  const { rank, serverCount, sinceQuorumMs, conflicts } = state;
+  if (!state.isEligible || sinceQuorumMs > quorumTimeoutMs) return false;
+  if (!state.isHolding) return state.isOnNetwork && state.unclaimedMs >= takeAfterMs + rank * tickMs;
   // If two servers hold the address, each tolerates a different number of conflicts, so only one of them gives it up. A
   // server that has recently reached a quorum tolerates more than one that has not. Between servers that are alike in
   // this, the lower rank tolerates more.
   const conflictsAllowedByRank = 2 * (serverCount - 1 - rank);
   return (
-    conflicts <= (unconfirmedMs < staleQuorumMs ? conflictsAllowedByRank + 2 * serverCount - 1 : conflictsAllowedByRank)
+    conflicts <= (sinceQuorumMs < staleQuorumMs ? conflictsAllowedByRank + 2 * serverCount - 1 : conflictsAllowedByRank)
   );
 }
 
@@ -93,42 +93,42 @@ export async function runElection(options: ElectionOptions, signal: AbortSignal)
   const ownQuorum = new RepeatedCheck(options.confirmOwnQuorum);
   const otherQuorum = new RepeatedCheck(options.confirmOtherQuorum);
   const localAddress = new AddressHolder(options);
-  let silentTicks = 0;
-  let silentSinceMs = clock.monotonicMs();
+  let unclaimedTicks = 0;
+  let unclaimedSinceMs = clock.monotonicMs();
   let neighbourSeenMs = Number.NEGATIVE_INFINITY;
   let conflicts = 0;
   while (!signal.aborted) {
     const nowMs = clock.monotonicMs();
-    const others = options.others();
+    const otherAddresses = options.otherAddresses();
     const isEligible = options.isEligible();
-    const unconfirmedMs = nowMs - ownQuorum.lastSuccessMs;
+    const sinceQuorumMs = nowMs - ownQuorum.lastSuccessMs;
     ownQuorum.runIfDue(nowMs);
-    if (localAddress.isHeld && isEligible && unconfirmedMs >= staleQuorumMs) otherQuorum.runIfDue(nowMs);
-    const { holder, anyHost } = link.poll(!localAddress.isHeld && silentTicks > 0 ? others : []);
-    if (anyHost) neighbourSeenMs = nowMs;
+    if (localAddress.isHeld && isEligible && sinceQuorumMs >= staleQuorumMs) otherQuorum.runIfDue(nowMs);
+    const { holderMac, sawOtherHost } = link.poll(!localAddress.isHeld && unclaimedTicks > 0 ? otherAddresses : []);
+    if (sawOtherHost) neighbourSeenMs = nowMs;
     // Count polls instead of elapsed time, so that a process that was paused listens for a holder again before it takes
     // the address.
-    silentTicks = holder === undefined && !localAddress.isHeld ? silentTicks + 1 : 0;
-    if (silentTicks === 0) silentSinceMs = nowMs;
-    conflicts = holder !== undefined && localAddress.isHeld ? conflicts + 1 : 0;
-    if (holder !== undefined) options.onHolderDetected(holder);
+    unclaimedTicks = holderMac === undefined && !localAddress.isHeld ? unclaimedTicks + 1 : 0;
+    if (unclaimedTicks === 0) unclaimedSinceMs = nowMs;
+    conflicts = holderMac !== undefined && localAddress.isHeld ? conflicts + 1 : 0;
+    if (holderMac !== undefined) options.onHolderDetected(holderMac);
     const wantsAddress = shouldHold({
       isHolding: localAddress.isHeld,
       isEligible: isEligible && otherQuorum.lastSuccessMs - ownQuorum.lastSuccessMs < staleQuorumMs,
-      rank: others.filter((other) => other < ownAddress).length,
-      serverCount: others.length + 1,
-      unconfirmedMs,
-      silentMs: silentTicks * tickMs,
-      isOnNetwork: Math.max(neighbourSeenMs, ownQuorum.lastSuccessMs) > silentSinceMs,
+      rank: otherAddresses.filter((other) => other < ownAddress).length,
+      serverCount: otherAddresses.length + 1,
+      sinceQuorumMs,
+      unclaimedMs: unclaimedTicks * tickMs,
+      isOnNetwork: Math.max(neighbourSeenMs, ownQuorum.lastSuccessMs) > unclaimedSinceMs,
       conflicts,
     });
-    await localAddress.set(wantsAddress, conflicts > 0);
+    await localAddress.setHeld(wantsAddress, conflicts > 0);
     await sleep(clock, tickMs, signal);
   }
-  await localAddress.set(false, false);
+  await localAddress.setHeld(false, false);
 }
 
-/** Adds the address to this host or removes it. After a failure, the next call to `set` tries again. */
+/** Adds the address to this host or removes it. After a failure, the next call to `setHeld` tries again. */
 class AddressHolder {
   readonly #options: Pick<ElectionOptions, "link" | "log">;
   /** The ticks since the address was taken or last contested. Undefined while the address is not held. */
@@ -143,11 +143,11 @@ class AddressHolder {
     return this.#heldTicks !== undefined;
   }
 
-  async set(wanted: boolean, isContested: boolean): Promise<void> {
+  async setHeld(wanted: boolean, isContested: boolean): Promise<void> {
     const { link, log } = this.#options;
     try {
       if (wanted) {
-        await link.hold();
+        await link.addOrRenew();
         if (!this.isHeld) log.info("this server now holds the API address");
         this.#heldTicks = this.#heldTicks === undefined || isContested ? 0 : this.#heldTicks + 1;
         if (announceAtTicks.has(this.#heldTicks)) link.announce();

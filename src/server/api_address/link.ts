@@ -1,12 +1,12 @@
 /** The host network operations for the floating API address. Implemented in env/real/net/floating_address.ts. */
 export interface FloatingAddressLink {
   /** Why this host cannot announce the address, or undefined if it can. */
-  problem(): Promise<string | undefined>;
+  whyCannotAnnounce(): Promise<string | undefined>;
   /**
    * Adds the address to this host, or extends its lifetime. The address expires unless this is called at least once a
    * second.
    */
-  hold(): Promise<void>;
+  addOrRenew(): Promise<void>;
   /** Removes the address from this host, even if an earlier process added it. */
   release(): Promise<void>;
   /** Sends gratuitous ARP. */
@@ -21,7 +21,7 @@ export interface FloatingAddressLink {
 
 export interface PollResult {
   /** The MAC address of another host that has the address. */
-  readonly holder: string | undefined;
+  readonly holderMac: string | undefined;
   /** Whether a packet from any other host was received. */
-  readonly anyHost: boolean;
+  readonly sawOtherHost: boolean;
 }

@@ -2,7 +2,7 @@
 import { z } from "zod";
 import type { BuildSettings } from "../../additions/builds/settings.ts";
 import { integerValue, tryParseQuantity } from "../../kinds/machinery/quantity.ts";
-import { period } from "./eviction_flags.ts";
+import { durationSchema } from "./eviction_flags.ts";
 import type { Setting } from "./settings.ts";
 
 export const buildFlags: readonly Setting[] = [
@@ -29,7 +29,9 @@ const byteQuantitySchema = (minimum: number, message: string) =>
 
 export const buildFlagShapes = {
   "build-memory": byteQuantitySchema(128 * mebibyte, "must be a quantity of at least 128Mi, such as 2Gi").optional(),
-  "build-timeout": period.refine((ms) => ms >= 1000 && ms <= dayMs, "must be from 1s to 24h").default(30 * 60_000),
+  "build-timeout": durationSchema
+    .refine((ms) => ms >= 1000 && ms <= dayMs, "must be from 1s to 24h")
+    .default(30 * 60_000),
   "build-cache-size": byteQuantitySchema(0, "must be a quantity such as 5Gi").default(5 * 1024 * mebibyte),
 };
 

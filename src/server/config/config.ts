@@ -69,7 +69,7 @@ export interface Config extends AddressSettings, NetworkSettings {
    */
   readonly recover?: "snapshot" | "majority" | undefined;
   /** The arguments for `wherry restore`, which runs at startup if the data directory has no store. */
-  readonly restore?: readonly string[] | undefined;
+  readonly restoreArguments?: readonly string[] | undefined;
   readonly tokenAuthFile: string | undefined;
   /** OpenID Connect authentication; see api/authentication/oidc_users.ts. */
   readonly oidc: (Omit<OidcSettings, "caPem"> & { readonly caFile: string | undefined }) | undefined;

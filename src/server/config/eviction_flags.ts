@@ -64,7 +64,7 @@ export const evictionFlags: readonly Setting[] = [
   },
 ];
 
-export const period = z.string().transform((text, context) => {
+export const durationSchema = z.string().transform((text, context) => {
   const ms = parseNonNegativeDurationMs(text);
   if (ms !== undefined) return ms;
   context.addIssue({ code: "custom", message: "must be a duration such as 5m0s" });
@@ -79,11 +79,11 @@ export const evictionFlagShapes = {
   "eviction-soft-grace-period": signalList.default(""),
   "eviction-max-pod-grace-period": z.coerce.number({ error: "must be a number" }).int().min(0).default(0),
   "eviction-minimum-reclaim": signalList.default(""),
-  "eviction-pressure-transition-period": period.default(300_000),
+  "eviction-pressure-transition-period": durationSchema.default(300_000),
   "image-gc-high-threshold": percent.default(85),
   "image-gc-low-threshold": percent.default(80),
-  "minimum-image-ttl-duration": period.default(120_000),
-  "image-maximum-gc-age": period.default(0),
+  "minimum-image-ttl-duration": durationSchema.default(120_000),
+  "image-maximum-gc-age": durationSchema.default(0),
 };
 
 const Values = z.object(evictionFlagShapes);

@@ -2,7 +2,7 @@
 import { z } from "zod";
 import type { NodeSettings } from "../../node/node_settings.ts";
 import { capacityFlagShapes, capacityFlags, capacitySettingsOf } from "./capacity_flags.ts";
-import { evictionFlagShapes, evictionSettingsOf, period } from "./eviction_flags.ts";
+import { durationSchema, evictionFlagShapes, evictionSettingsOf } from "./eviction_flags.ts";
 import { labelFlagShapes, labelSettingsOf } from "./label_flags.ts";
 import { absolutePath, type Setting, stringList } from "./settings.ts";
 
@@ -48,8 +48,8 @@ export const nodeFlagShapes = {
     .union([z.boolean(), z.enum(["true", "false"]).transform((text) => text === "true")], "must be true or false")
     .default(false),
   "pod-manifest-path": absolutePath.optional(),
-  "shutdown-grace-period": period.default(0),
-  "shutdown-grace-period-critical-pods": period.default(0),
+  "shutdown-grace-period": durationSchema.default(0),
+  "shutdown-grace-period-critical-pods": durationSchema.default(0),
   ...evictionFlagShapes,
   ...capacityFlagShapes,
   ...labelFlagShapes,

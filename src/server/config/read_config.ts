@@ -167,7 +167,7 @@ function oidcClientSecretOf(
  * host's network is not up.
  */
 export function readConfig(sources: ConfigSources): Config {
-  const { values, sourceOf, given: givenNames } = readSettings(upCommand, Settings, sources);
+  const { values, sourceOf, givenNames } = readSettings(upCommand, Settings, sources);
   if (values.agent) checkAgentSettings(upCommand, givenNames, values.disable, sourceOf);
   const nodeIpFlag = values["node-ip"];
   if (nodeIpFlag !== undefined && !isValidEndpointAddress(nodeIpFlag))
@@ -228,7 +228,7 @@ export function readConfig(sources: ConfigSources): Config {
     trashRetentionMs: values["trash-retention"],
     storeReads: values["store-reads"] ?? "quorum",
     recover: values.recover,
-    restore: restoreArgumentsOf(values, sourceOf),
+    restoreArguments: restoreArgumentsOf(values, sourceOf),
     encryptResources: values["encrypt-resources"].map((name) => {
       const [plural = "", ...group] = name.split(".");
       return { group: group.join("."), plural };

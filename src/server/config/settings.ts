@@ -194,14 +194,14 @@ export function givenSettings(command: ServerCommand, sources: SettingSources): 
 
 /**
  * Merges the settings and validates them against `schema`. Flags override environment variables, variables override the
- * file, and the file overrides the defaults. In the result, `given` lists the names that were set, and `sourceOf`
+ * file, and the file overrides the defaults. In the result, `givenNames` lists the names that were set, and `sourceOf`
  * describes where a setting came from. Throws ConfigError if a setting is invalid.
  */
 export function readSettings<T>(
   command: ServerCommand,
   schema: z.ZodType<T>,
   sources: SettingSources,
-): { readonly values: T; readonly given: readonly string[]; readonly sourceOf: (name: string) => string } {
+): { readonly values: T; readonly givenNames: readonly string[]; readonly sourceOf: (name: string) => string } {
   const flags = fromFlags(command, sources.argv);
   const variables = fromEnvironment(command, sources.environment);
   const inherited = Object.fromEntries(
@@ -224,7 +224,7 @@ export function readSettings<T>(
   const sourceOf = (name: string) =>
     name in flags ? `--${name}` : name in variables ? variableOf(name) : `"${name}" in ${fileOf(name)}`;
   const parsed = schema.safeParse(merged);
-  if (parsed.success) return { values: parsed.data, given: Object.keys(merged), sourceOf };
+  if (parsed.success) return { values: parsed.data, givenNames: Object.keys(merged), sourceOf };
   const texts = parsed.error.issues.map((issue) => {
     const name = String(issue.path[0] ?? "");
     // Never print a token, or a password in a URL.

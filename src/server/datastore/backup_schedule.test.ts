@@ -47,10 +47,10 @@ async function withSchedule(
       throw new Error("nothing here reads the archive");
     };
     const effects = {
-      incarnation: failIfCalled,
+      storeClusterId: failIfCalled,
       disk: failIfCalled as never,
       httpClient: { fetch: failIfCalled },
-      archive: failIfCalled,
+      streamArchive: failIfCalled,
       caller: { call: failIfCalled, stream: failIfCalled },
     };
     const startScheduler = () =>
@@ -141,17 +141,17 @@ describe("a hung destination", () => {
       const save = (attempt: Attempt): Promise<BackupResult> => {
         attempts.push(attempt);
         const { to } = attempt.schedule;
-        const pruned = { unadopted: 0, ...(to === "/locked" ? { problem: "it is locked" } : {}) };
+        const pruned = { unadoptedCount: 0, ...(to === "/locked" ? { problem: "it is locked" } : {}) };
         return to === "/stuck" ? new Promise(() => {}) : Promise.resolve({ name: "file", pruned });
       };
       const failIfCalled = () => {
         throw new Error("not used by the scheduler");
       };
       const effects = {
-        incarnation: failIfCalled,
+        storeClusterId: failIfCalled,
         disk: failIfCalled as never,
         httpClient: { fetch: failIfCalled },
-        archive: failIfCalled,
+        streamArchive: failIfCalled,
         caller: { call: failIfCalled, stream: failIfCalled },
       };
       const leadership = new AbortController();

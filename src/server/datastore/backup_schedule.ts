@@ -100,7 +100,7 @@ class Scheduler {
     const startedAt = rfc3339(clock.now());
     const outcome = await this.#supervise(schedule, previousState?.set === schedule.set ? previousState : undefined);
     // Record nothing if the schedule was changed or turned off meanwhile, because the state no longer belongs to it.
-    if (outcome === undefined || (await this.#reread(schedule)) === undefined) return;
+    if (outcome === undefined || (await this.#rereadSchedule(schedule)) === undefined) return;
     if ("result" in outcome) await this.#recordSuccess(schedule, startedAt, outcome.result);
     else await this.#recordFailure(schedule, startedAt, previousState, outcome.error);
   }
@@ -109,7 +109,7 @@ class Scheduler {
    * Reads the schedule again. Returns undefined if it was turned off or changed. A change to `adopted` (the older
    * backups that this schedule may prune) does not count.
    */
-  async #reread(schedule: BackupSchedule): Promise<BackupSchedule | undefined> {
+  async #rereadSchedule(schedule: BackupSchedule): Promise<BackupSchedule | undefined> {
     const current = await findSchedule(this.#options.client);
     const settingsJson = (candidate: BackupSchedule) => JSON.stringify({ ...candidate, adopted: undefined });
     return current !== undefined && settingsJson(current) === settingsJson(schedule) ? current : undefined;
@@ -128,13 +128,13 @@ class Scheduler {
     const attemptAbort = new AbortController();
     const signal = AbortSignal.any([this.#signal, attemptAbort.signal]);
     let lastProgressMs = clock.monotonicMs();
-    const progressed = () => {
+    const reportProgress = () => {
       lastProgressMs = clock.monotonicMs();
     };
     let outcome: Outcome | undefined;
     let lastRecordedMs = lastProgressMs;
     if (schedule.s3 === undefined) this.#busyDirectories.add(to);
-    void save({ schedule, before: previousState, signal, progressed, reread: () => this.#reread(schedule) })
+    void save({ schedule, previousState, signal, reportProgress, rereadSchedule: () => this.#rereadSchedule(schedule) })
       .then(
         (result): Outcome => ({ result }),
         (error: unknown): Outcome => ({ error }),
@@ -151,7 +151,7 @@ class Scheduler {
         if (outcome !== undefined) return outcome;
         // If the schedule cannot be read, assume that it is unchanged, so that a short API outage does not abort the
         // upload.
-        if ((await this.#reread(schedule).catch(() => schedule)) === undefined) return undefined;
+        if ((await this.#rereadSchedule(schedule).catch(() => schedule)) === undefined) return undefined;
         if (clock.monotonicMs() - lastProgressMs >= stallTimeoutMs)
           return { error: new BackupError(`${to} did not respond for ${stallTimeoutMs / 60_000} minutes`) };
         if (!schedule.volumes || previousState === undefined || lastProgressMs - lastRecordedMs < recordActiveEveryMs)
@@ -185,7 +185,7 @@ class Scheduler {
       due: next === undefined ? "9999-12-31T23:59:59Z" : rfc3339(next),
       pruneProblem: pruned?.problem,
       kept: kept.length === 0 ? undefined : JSON.stringify(kept.slice(-maxListedKeptBackups)),
-      unadopted: pruned?.unadopted ? String(pruned.unadopted) : undefined,
+      unadopted: pruned?.unadoptedCount ? String(pruned.unadoptedCount) : undefined,
     });
     log.info("the cluster was backed up", { to, file: name });
     this.#events.report(stateConfigMap, "Normal", "BackupMade", `${name} to ${to}`);

@@ -16,7 +16,7 @@ import { faultToleranceNotice, joinAsServer, membershipOf, ownMemberDetails } fr
 import { type Datastore, logLeaderChanges, maintainMembership, memberServers } from "../members/membership.ts";
 import { cloneError, serverRemovedError, untilRemoved } from "../members/removal.ts";
 import { serveUntilStoreReady } from "../members/startup_listener.ts";
-import { checkTokenAfterJoin, rejectFoundingWithJoinToken } from "../members/token_flag.ts";
+import { checkTokenAfterJoin, rejectJoinTokenWithoutServer } from "../members/token_flag.ts";
 import { claimName, type NameSources, readNameProblem } from "../records/names.ts";
 import { clusterUidPath } from "./cluster_uid.ts";
 import { saveEncryptionKeys } from "./encryption.ts";
@@ -29,7 +29,7 @@ export interface EmbeddedDatastoreEnv extends Env {
    * Called once if the process must exit: either the store has failed, such as after a disk error, or this server was
    * removed from its cluster (a ConfigError).
    */
-  readonly failed: (error: Error) => void;
+  readonly onFatalError: (error: Error) => void;
 }
 
 /**
@@ -49,7 +49,7 @@ export async function openEmbeddedDatastore(
   const hasJoined = await containsStore(disk, directory);
   const warning = hasJoined ? await checkTokenAfterJoin(config, disk) : undefined;
   if (warning !== undefined) log.warn(warning);
-  if (!hasJoined && server === undefined) rejectFoundingWithJoinToken(config);
+  if (!hasJoined && server === undefined) rejectJoinTokenWithoutServer(config);
   const grant =
     server === undefined || hasJoined
       ? undefined
@@ -81,7 +81,7 @@ export async function openEmbeddedDatastore(
     },
     ...(grant === undefined ? {} : { slot: membershipOf(grant) }),
     recover: config.recover === "snapshot" ? "snapshot" : undefined,
-    onFailure: env.failed,
+    onFailure: env.onFatalError,
   };
   const founder = { ...ownMemberDetails(config), publicKey: identity.publicKeySha256 };
   const cluster = await startWithQuorumRecovery(
@@ -116,7 +116,7 @@ export async function openEmbeddedDatastore(
     ...datastore,
     async maintainMembership(signal) {
       const storeEnv = { clock, log: log.with({ area: "store" }) };
-      const exitIfRemoved = removal.then((wasRemoved) => wasRemoved && env.failed(rejectionError()));
+      const exitIfRemoved = removal.then((wasRemoved) => wasRemoved && env.onFatalError(rejectionError()));
       await Promise.all([
         maintainMembership(cluster, config, env, signal),
         logLeaderChanges(cluster, storeEnv, signal),

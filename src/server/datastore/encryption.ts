@@ -56,7 +56,7 @@ export interface KeyRingOptions {
 export class KeyRing {
   readonly #options: KeyRingOptions;
   #keys: readonly string[];
-  #rotating = false;
+  #isRotating = false;
 
   constructor(options: KeyRingOptions, keys: readonly string[]) {
     this.#options = options;
@@ -84,8 +84,9 @@ export class KeyRing {
    * the next rotation completes it.
    */
   async rotate(): Promise<number> {
-    if (this.#rotating) throw new StatusError(409, "Conflict", "an encryption key rotation is already in progress", {});
-    this.#rotating = true;
+    if (this.#isRotating)
+      throw new StatusError(409, "Conflict", "an encryption key rotation is already in progress", {});
+    this.#isRotating = true;
     try {
       const newKey = Buffer.from(this.#options.credentials.random.bytes(32)).toString("base64");
       const oldKeys = this.#keys;
@@ -96,7 +97,7 @@ export class KeyRing {
       this.#options.log.info("the encryption key was rotated", { rewritten });
       return rewritten;
     } finally {
-      this.#rotating = false;
+      this.#isRotating = false;
     }
   }
 

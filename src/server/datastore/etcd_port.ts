@@ -33,7 +33,7 @@ const singleServerRemovalCheckIntervalMs = 5000;
 export interface EtcdPort {
   readonly port: number;
   /** The background task that renews the certificate. It resolves after the signal is aborted. */
-  readonly renewing: Promise<void>;
+  readonly renewalTask: Promise<void>;
   close(): Promise<void>;
 }
 
@@ -92,8 +92,8 @@ export async function serveEtcd(
       previousNames = currentNames;
     }
   };
-  const renewing = Promise.all([runRenewalLoop(), closeRemovedClients()]).then(() => undefined);
-  return { port: server.port, renewing, close: () => server.close() };
+  const renewalTask = Promise.all([runRenewalLoop(), closeRemovedClients()]).then(() => undefined);
+  return { port: server.port, renewalTask, close: () => server.close() };
 }
 
 const etcdCaOptions = { key: "/wherry/etcd-authority", commonName: "wherry-etcd-ca", purpose: "etcd's clients" };

@@ -141,15 +141,15 @@ test("the error for unreadable credentials names their key, and does not reveal 
 test("servers discover each other, and detect when one stops", async () => {
   const [a, b] = [await openAs(configOf("a")), await openAs(configOf("b"))];
   const stopB = new AbortController();
-  expect(a.servers.reachability("b")).toBeUndefined();
+  expect(a.servers.isReachable("b")).toBeUndefined();
   const aRunning = a.maintainMembership(shutdown.signal);
   const bRunning = b.maintainMembership(stopB.signal);
-  await until(() => a.servers.reachability("b") === true && b.servers.reachability("a") === true);
+  await until(() => a.servers.isReachable("b") === true && b.servers.isReachable("a") === true);
   expect(a.servers.urlOf("b")).toBe("https://192.0.2.98:6443");
   await until(() => a.servers.urlOf("a") !== undefined);
   expect(a.servers.others()).toEqual(["https://192.0.2.98:6443"]);
   expect(b.servers.apiAddresses()).toEqual(["192.0.2.97", "192.0.2.98"]);
-  expect(a.servers.reachability("elsewhere")).toBeUndefined();
+  expect(a.servers.isReachable("elsewhere")).toBeUndefined();
   // A different server with the name of a running one is rejected.
   rmSync(join(directory, "b"), { recursive: true });
   await expect(openAs(configOf("b"))).rejects.toThrow(
@@ -157,7 +157,7 @@ test("servers discover each other, and detect when one stops", async () => {
   );
   stopB.abort();
   await bRunning;
-  await until(() => a.servers.reachability("b") === false);
+  await until(() => a.servers.isReachable("b") === false);
   expect([a.servers.urlOf("b"), a.servers.apiAddresses()]).toEqual([undefined, ["192.0.2.97"]]);
   await openAs(configOf("b"));
   shutdown.abort();

@@ -210,7 +210,7 @@ export class EtcdServers implements Servers {
     return undefined;
   }
 
-  reachability(nodeName: string): boolean | undefined {
+  isReachable(nodeName: string): boolean | undefined {
     if (nodeName === this.#thisServer.name) return true;
     return this.#servers.has(nodeName) ? this.#servers.get(nodeName) !== undefined : undefined;
   }

@@ -64,16 +64,16 @@ async function setUp(kind: string) {
         caller,
         clock,
         disk,
-        archive,
+        streamArchive: archive,
         log: silentLog,
         httpClient: bucket.httpClient,
-        incarnation: () => incarnation,
+        storeClusterId: () => incarnation,
       },
       {
         schedule,
         signal: new AbortController().signal,
-        progressed() {},
-        reread: async () => (isChangedMeanwhile ? undefined : schedule),
+        reportProgress() {},
+        rereadSchedule: async () => (isChangedMeanwhile ? undefined : schedule),
       },
     );
   };
@@ -119,7 +119,7 @@ describe.each(["directory", "bucket"])("pruning a %s", (kind) => {
     await nameOf(3, { incarnation: "restored" });
     const { name, pruned } = await backUp(4, { incarnation: "restored" });
     expect(await files()).toEqual([...original, name]);
-    expect(pruned).toEqual({ unadopted: 2 });
+    expect(pruned).toEqual({ unadoptedCount: 2 });
 
     const adopted = { incarnation: "restored", until: rfc3339(backupTimeOnDay(4)), files: [] };
     const drill = await nameOf(5, { incarnation: "drill", adopted });

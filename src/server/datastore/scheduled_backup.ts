@@ -24,9 +24,9 @@ export interface BackupSources extends Pick<Env, "clock" | "log" | "disk" | "htt
   readonly client: Client;
   readonly caller: NodeCaller;
   /** Streams the archive, in the format of backup/archive.ts. */
-  readonly archive: (hasVolumeData: boolean) => AsyncIterable<Uint8Array>;
+  readonly streamArchive: (hasVolumeData: boolean) => AsyncIterable<Uint8Array>;
   /** The store's cluster ID: the same on every server, and new after a restore. */
-  readonly incarnation: () => string;
+  readonly storeClusterId: () => string;
   /** Prepares the backup of volume data, which is saved after the archive. */
   readonly volumes?: (
     options: Omit<ScheduledVolumesOptions, "client" | "caller" | "clock" | "random">,
@@ -37,11 +37,11 @@ export interface Attempt {
   readonly schedule: BackupSchedule;
   readonly signal: AbortSignal;
   /** The state after the schedule's previous backup. */
-  readonly before?: VolumeState | undefined;
+  readonly previousState?: VolumeState | undefined;
   /** Call this whenever data was transferred, so that the attempt is not treated as stalled. */
-  readonly progressed: () => void;
+  readonly reportProgress: () => void;
   /** The schedule as it is stored now, or undefined if it was changed or turned off. */
-  readonly reread: () => Promise<BackupSchedule | undefined>;
+  readonly rereadSchedule: () => Promise<BackupSchedule | undefined>;
 }
 
 export interface BackupResult {
@@ -54,19 +54,19 @@ export interface BackupResult {
 export async function runScheduledBackup(sources: BackupSources, attempt: Attempt): Promise<BackupResult> {
   const { client, clock } = sources;
   const { schedule, signal } = attempt;
-  const { to, seal, s3 } = schedule;
-  const incarnation = sources.incarnation();
+  const { to, seal: encryptionKey, s3 } = schedule;
+  const storeClusterId = sources.storeClusterId();
   const { metadata } = await client.get(namespaceKind, { name: "kube-system" });
   // The owner ID goes into the backup's file name, so that a schedule prunes only its own backups.
-  const owner = ownerOf(metadata.uid, incarnation, scheduleIdOf(schedule));
+  const owner = ownerOf(metadata.uid, storeClusterId, scheduleIdOf(schedule));
   const destination = destinationAt(to, s3, sources, signal);
-  const encryption = "passphrase" in seal ? { ...seal, workFactor: lightWorkFactor } : seal;
+  const encryption = "passphrase" in encryptionKey ? { ...encryptionKey, workFactor: lightWorkFactor } : encryptionKey;
   // Reports progress every minute while `work` runs. Nodes and restic may transfer no data for a long time, and that
   // must not count as a stall, because they have their own timeouts.
   const withKeepAlive = async <T>(work: Promise<T>): Promise<T> => {
     const done = new AbortController();
     void (async () => {
-      for (; !done.signal.aborted; await sleep(clock, 60_000, done.signal)) attempt.progressed();
+      for (; !done.signal.aborted; await sleep(clock, 60_000, done.signal)) attempt.reportProgress();
     })();
     return work.finally(() => done.abort());
   };
@@ -76,14 +76,14 @@ export async function runScheduledBackup(sources: BackupSources, attempt: Attemp
       ? await sources.volumes({ schedule, destination, encryption, signal })
       : undefined;
   const { name } = await saveBackup({
-    archive: sources.archive(volumes?.hasVolumeData ?? false),
+    archive: sources.streamArchive(volumes?.hasVolumeData ?? false),
     encryption,
     destination,
     nowMs: clock.now(),
     owner,
     yieldToOthers: () => {
       signal.throwIfAborted();
-      attempt.progressed();
+      attempt.reportProgress();
       return sleep(clock, 0);
     },
   });
@@ -91,15 +91,16 @@ export async function runScheduledBackup(sources: BackupSources, attempt: Attemp
   const volumeProblem = volumes && (await withKeepAlive(volumes.save(name)));
   if (volumes !== undefined) await recordBackup(client, destination, name);
   // Read the schedule again before pruning, because --keep may have been raised during the upload.
-  const current = await attempt.reread();
+  const current = await attempt.rereadSchedule();
   if (current === undefined) return { name };
   const { maintainDestination } = await import("../../additions/volumes/backup/maintenance.ts");
-  const { checked, checkedPart, checkProblem } = attempt.before ?? {};
+  const { checked, checkedPart, checkProblem } = attempt.previousState ?? {};
   const maintenance = {
     destination,
     target: { to, s3, memoryLimitBytes: (schedule.volumes || schedule.pausedVolumes)?.memoryLimitBytes },
-    retention: { schedule: current, owner, incarnation, latest: name },
-    before: volumes !== undefined || checkProblem !== undefined ? { checked, checkedPart, checkProblem } : undefined,
+    retention: { schedule: current, owner, storeClusterId, latestBackup: name },
+    previousCheck:
+      volumes !== undefined || checkProblem !== undefined ? { checked, checkedPart, checkProblem } : undefined,
   };
   const { check, pruned, kept } = await withKeepAlive(maintainDestination(sources, maintenance, signal));
   return { name, pruned, kept, volumes: { volumeProblem, ...check } };

@@ -39,7 +39,7 @@ async function join(
       server: "https://192.0.2.7:6443",
       token,
       role: "witness",
-      applicant: {
+      joiningNode: {
         nodeName: "w",
         publicKey: "",
         peerAddresses: [],

@@ -49,7 +49,7 @@ export interface JoinRequest<T> {
   readonly token: string | undefined;
   /** Defaults to the route for servers and witnesses. */
   readonly path?: string;
-  readonly applicant: JoiningMember | AgentJoinRequest;
+  readonly joiningNode: JoiningMember | AgentJoinRequest;
   readonly responseSchema: z.ZodType<T>;
 }
 
@@ -58,7 +58,7 @@ export interface JoinRequest<T> {
  * request, or if the token is for another cluster.
  */
 export async function requestJoin<T>(
-  { server, token: tokenText, role, path = "/wherry/v1/join", applicant, responseSchema }: JoinRequest<T>,
+  { server, token: tokenText, role, path = "/wherry/v1/join", joiningNode, responseSchema }: JoinRequest<T>,
   env: Pick<Env, "httpClient" | "clock" | "log">,
   signal: AbortSignal,
 ): Promise<T> {
@@ -91,7 +91,7 @@ export async function requestJoin<T>(
       const response = await env.httpClient.fetch(`${server}${path}`, {
         method: "POST",
         headers: { authorization: `Bearer ${tokenText}`, "content-type": "application/json" },
-        body: JSON.stringify(applicant),
+        body: JSON.stringify(joiningNode),
         tls: { caPem },
         signal: attempt.signal,
       });
@@ -150,7 +150,7 @@ export function joinAsServer(
 ): Promise<JoinGrant> {
   const { server, token } = config;
   const { peerAddresses, clientUrls } = ownMemberDetails(config);
-  const applicant: JoiningMember = {
+  const joiningNode: JoiningMember = {
     nodeName: config.nodeName,
     publicKey,
     version,
@@ -159,7 +159,7 @@ export function joinAsServer(
     role: "server",
     settings: settingsOf(config),
   };
-  return requestJoin({ server, token, role: "server", applicant, responseSchema: JoinGrant }, env, signal);
+  return requestJoin({ server, token, role: "server", joiningNode, responseSchema: JoinGrant }, env, signal);
 }
 
 /**

@@ -36,20 +36,20 @@ export function createClusterService(options: ClusterServiceOptions): ClusterSer
   return {
     caPem: ca.certificatePem,
 
-    async admit(text, readApplicant) {
+    async admit(text, readJoiningNode) {
       const token = await checkJoinToken(options, text);
-      const applicant = await readApplicant();
-      token.requireRole(applicant.role);
-      if (applicant.role !== "witness") await checkVersion(options.client, applicant.version);
-      const { nodeName: name, publicKey, peerAddresses, clientUrls } = applicant;
-      const role = applicant.role === "witness" ? "witness" : "learner";
+      const joiningNode = await readJoiningNode();
+      token.requireRole(joiningNode.role);
+      if (joiningNode.role !== "witness") await checkVersion(options.client, joiningNode.version);
+      const { nodeName: name, publicKey, peerAddresses, clientUrls } = joiningNode;
+      const role = joiningNode.role === "witness" ? "witness" : "learner";
       // Check before adding the member, so that a rejected server leaves no unused member behind.
-      const difference = applicant.settings && settingsMismatch(applicant.settings, settingsOf(config));
+      const difference = joiningNode.settings && settingsMismatch(joiningNode.settings, settingsOf(config));
       if (difference !== undefined) throw new StatusError(409, "Conflict", difference, {});
       await rejectCopiedKey(store, { name, publicKey }, options.clock);
       const sources = { store, cluster: store, servers: memberServers(store, config.nodeIp) };
       const add = () => store.memberAdd({ name, publicKey, peerAddresses, clientUrls, role });
-      const member = await withStatusErrors(claimName(sources, { name, role: applicant.role, publicKey }, add));
+      const member = await withStatusErrors(claimName(sources, { name, role: joiningNode.role, publicKey }, add));
       log.info(role === "witness" ? "a witness is joining" : "a server is joining", {
         member: name,
         id: idText(member.id),
@@ -186,7 +186,7 @@ export interface Servers {
    * undefined if the node's health must be judged by its Lease instead. That applies to a node that is not a server,
    * and to a server with a full disk, whose kubelet may be unable to report.
    */
-  reachability(nodeName: string): boolean | undefined;
+  isReachable(nodeName: string): boolean | undefined;
   /** The API URLs of all other servers, including those that are down. */
   others(): string[];
   /** The names of all other servers, including those that are down. */
@@ -221,7 +221,7 @@ export function memberServers(store: ClusterStore, ownAddress: string): Servers 
       return member && apiUrlOf(member);
     },
 
-    reachability(nodeName) {
+    isReachable(nodeName) {
       const member = store.members().find(({ name, role }) => name === nodeName && role !== "witness");
       if (member === undefined) return undefined;
       const { memberId } = store.status();

@@ -29,7 +29,7 @@ export function adminTokenOf({ server, token }: Pick<TokenFlags, "server" | "tok
 }
 
 /** Throws ConfigError if a server would create a new cluster although it was given a join token. */
-export function rejectFoundingWithJoinToken({ token }: Pick<TokenFlags, "token">): void {
+export function rejectJoinTokenWithoutServer({ token }: Pick<TokenFlags, "token">): void {
   if (token === undefined || !isJoinToken(token)) return;
   throw new ConfigError(
     "--token is a join token, but --server is missing. To join a cluster, add --server https://ADDRESS:6443. " +
@@ -69,7 +69,7 @@ async function tokenWarning({ server, token, dataDir }: TokenFlags, disk: Disk):
  * Saves the CA hash from a witness's join token, so that `checkTokenAfterJoin` can tell which cluster the witness has
  * joined.
  */
-export async function rememberCluster({ token, dataDir }: TokenFlags, disk: Disk): Promise<void> {
+export async function saveCaHash({ token, dataDir }: TokenFlags, disk: Disk): Promise<void> {
   const hash = parseJoinToken(token ?? "")?.caSha256;
   if (hash !== undefined) await disk.writeFileAtomic(caHashPath(dataDir), new TextEncoder().encode(`${hash}\n`));
 }

@@ -32,7 +32,7 @@ export interface NodeAccess {
   /** Resolves if a quorum of servers is reachable from this node. */
   confirmQuorum(): Promise<unknown>;
   /** The URLs of the servers on other hosts. */
-  otherServers(): readonly string[];
+  otherServerUrls(): readonly string[];
   /** The store's revision; 0 on an agent. */
   revision(): number;
   /** The metrics of the clients above. */

@@ -40,8 +40,8 @@ export function serverAccess(
       servers.failoverUrl() === undefined
         ? store.range({ key: new Uint8Array([0]), countOnly: true })
         : api.admin.get(namespaceKind, { name: "default" }),
-    otherServers: () => servers.others(),
+    otherServerUrls: () => servers.others(),
     revision: () => store.status().revision,
-    requestMetrics: () => api.requests.families(),
+    requestMetrics: () => api.requestMetrics.families(),
   };
 }

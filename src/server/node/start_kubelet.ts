@@ -128,7 +128,7 @@ export async function startKubelet(
     reclaimBuilds,
     emptyTrash: async (threshold) => {
       await shrinkPool();
-      await trash.relieve(threshold);
+      await trash.reclaimDiskSpace(threshold);
     },
     nodeName: config.nodeName,
     nodeIp: config.nodeIp,

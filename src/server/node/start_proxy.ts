@@ -82,7 +82,7 @@ export function announceAddresses(access: NodeAccess, config: Config, env: Serve
       log: env.log.with({ area: "load-balancer" }),
       nodeName: config.nodeName,
       checkQuorum: () => access.confirmQuorum(),
-      neighbours: () => access.otherServers().map((url) => new URL(url).hostname),
+      neighbours: () => access.otherServerUrls().map((url) => new URL(url).hostname),
     },
     lifecycle.stopSignal,
   );

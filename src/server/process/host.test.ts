@@ -4,7 +4,14 @@ import { createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { ProxyDirectory } from "../../proxy/dataplane/directory.ts";
-import { DataDirectoryInUse, hostAddress, lockDataDirectory, lockNetwork, NetworkInUse, runningNode } from "./host.ts";
+import {
+  DataDirectoryInUse,
+  hostAddress,
+  lockDataDirectory,
+  lockNetwork,
+  NetworkInUse,
+  runningNodeDataDir,
+} from "./host.ts";
 
 let directory: string;
 beforeEach(async () => {
@@ -101,29 +108,29 @@ test("only one node can lock a network namespace, and the error names the holder
   await (await lockNetwork("/srv/second", name))();
 });
 
-test("runningNode returns the lock holder's data directory, and ignores impostors", async () => {
+test("runningNodeDataDir returns the lock holder's data directory, and ignores impostors", async () => {
   const name = `\0wherry-test-${crypto.randomUUID()}`;
-  expect(await runningNode(name)).toBeUndefined();
+  expect(await runningNodeDataDir(name)).toBeUndefined();
   const release = await lockNetwork(directory, name);
-  expect(await runningNode(name)).toBe(directory);
+  expect(await runningNodeDataDir(name)).toBe(directory);
   if (process.getuid?.() === 0) {
     await chown(directory, 65534, 65534);
-    expect(await runningNode(name)).toBeUndefined();
+    expect(await runningNodeDataDir(name)).toBeUndefined();
     await chown(directory, 0, 0);
   }
   await release();
   const impostor = createServer((socket) => void socket.end(`process 1 with the data directory ${directory}`));
   await new Promise<void>((resolve) => impostor.listen({ path: name }, resolve));
-  expect(await runningNode(name)).toBeUndefined();
+  expect(await runningNodeDataDir(name)).toBeUndefined();
   await new Promise((resolve) => impostor.close(resolve));
 });
 
-test("runningNode waits for a node that responds slowly", async () => {
+test("runningNodeDataDir waits for a node that responds slowly", async () => {
   const name = `\0wherry-test-${crypto.randomUUID()}`;
   const busy = createServer((socket) => {
     setTimeout(() => socket.end(`process ${process.pid} with the data directory ${directory}`), 1500);
   });
   await new Promise<void>((resolve) => busy.listen({ path: name }, resolve));
-  expect(await runningNode(name)).toBe(directory);
+  expect(await runningNodeDataDir(name)).toBe(directory);
   await new Promise((resolve) => busy.close(resolve));
 });

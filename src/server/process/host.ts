@@ -201,7 +201,7 @@ export async function lockNetwork(dataDir: string, name = networkLock): Promise<
  * ignored unless it belongs to root or to the current user, because another user could otherwise redirect the current
  * user's commands and Secrets to a different cluster.
  */
-export async function runningNode(name = networkLock): Promise<string | undefined> {
+export async function runningNodeDataDir(name = networkLock): Promise<string | undefined> {
   // Use a long timeout. Commands behave differently on a host without a node, so a busy node must not be missed.
   const message = await readHolderMessage(name, 20_000);
   const [, pid, dataDir] = /^process (\d+) with the data directory (.+)$/s.exec(message) ?? [];

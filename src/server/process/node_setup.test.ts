@@ -24,7 +24,7 @@ function recordingLog(lines: string[] = []): Log {
 async function start(disk: Disk, argv: string[], { executable = "/usr/local/bin/wherry", fails = false } = {}) {
   const sources = { argv, environment: {}, readYaml: () => ({}), hostName: () => "a", hostAddress: () => "192.0.2.2" };
   const options = { disk, kind: nodeService, command: upCommand, sources, executable };
-  const setup = await readNodeSetup({ ...options, resolve: (path) => path });
+  const setup = await readNodeSetup({ ...options, resolvePath: (path) => path });
   const config = readConfig({ ...sources, inherited: setup.inherited });
   const obstacle = await setup.whyNotStart(config);
   if (obstacle !== undefined) return { config, obstacle };

@@ -33,7 +33,7 @@ export interface SetupOptions {
   readonly sources: SettingSources;
   readonly executable: string;
   /** Makes a path absolute, and follows symbolic links if it exists. */
-  readonly resolve: (path: string) => string;
+  readonly resolvePath: (path: string) => string;
 }
 
 interface StartOptions {
@@ -46,7 +46,7 @@ export interface NodeSetup {
   readonly inherited: SettingSources["inherited"];
   /** Returns the reason why the node must not start, or undefined if it may. Creates no files. */
   whyNotStart(
-    start: StartOptions & { readonly agent?: boolean; readonly restore?: unknown },
+    start: StartOptions & { readonly agent?: boolean; readonly restoreArguments?: unknown },
   ): Promise<string | undefined>;
   /** Call this with the data directory locked, before the node joins or creates a cluster. Never throws. */
   beforeStart(start: StartOptions, log: Log): Promise<void>;
@@ -69,7 +69,7 @@ function inheritedFrom(service: Service, dataDir: string, ownSettings: Settings)
  * settings cannot be read.
  */
 export async function readNodeSetup(options: SetupOptions): Promise<NodeSetup> {
-  const { disk, kind, command, sources, executable, resolve } = options;
+  const { disk, kind, command, sources, executable, resolvePath } = options;
   const commandSettings = givenSettings(command, sources);
   const isService = isInService((await readText(disk, "/proc/self/cgroup")) ?? "", kind);
   const service = await readService(disk, kind);
@@ -87,7 +87,7 @@ export async function readNodeSetup(options: SetupOptions): Promise<NodeSetup> {
     !isService &&
     service !== undefined &&
     (isServiceNode || assignedDir === undefined) &&
-    resolve(service.executable) === executable &&
+    resolvePath(service.executable) === executable &&
     (await isUnused(serviceDir)) &&
     (await isUnused(dataDir));
   let isFinished = false;
@@ -95,7 +95,7 @@ export async function readNodeSetup(options: SetupOptions): Promise<NodeSetup> {
   const save = async ({ settings, environmentFiles }: Service, log: Log) => {
     const { DOCKER_HOST: dockerHost } = sources.environment;
     const flags: Record<string, string> = { ...commandLineSettings(command, sources) };
-    if (flags.config !== undefined) flags.config = resolve(flags.config);
+    if (flags.config !== undefined) flags.config = resolvePath(flags.config);
     if (dockerHost && kind.command === "up" && !commandSettings["docker-host"] && !settings["docker-host"])
       flags["docker-host"] = dockerHost;
     const unsavedSettings = without(flags, (name) => isTransient(name) || settings[name] === flags[name]);
@@ -118,7 +118,7 @@ export async function readNodeSetup(options: SetupOptions): Promise<NodeSetup> {
         ? { source: kind.unit, values: inheritedFrom(service, dataDir, commandSettings) }
         : undefined,
     whyNotStart: async (start) =>
-      isService && !start.agent && start.server === undefined && start.restore === undefined
+      isService && !start.agent && start.server === undefined && start.restoreArguments === undefined
         ? whyNoNewCluster(disk, start.dataDir)
         : undefined,
     beforeStart: async (start, log) => {

@@ -17,7 +17,7 @@ import { join } from "node:path";
 import { protectExistingEntries } from "../../additions/installation/data_directory.ts";
 import { diskWith, unit, unitPath } from "../../additions/installation/disk.test_support.ts";
 import { realDisk } from "../../env/real/fs/disk.ts";
-import { directoriesOf, removeEmptyDirectory, removeNode, surveyNode, unmountBelow } from "./uninstall.ts";
+import { describeNodeRemoval, directoriesOf, removeEmptyDirectory, removeNode, unmountBelow } from "./uninstall.ts";
 
 const recordRole = (dataDir: string, role: string) =>
   writeFileSync(join(dataDir, "installation.json"), JSON.stringify({ role }));
@@ -64,7 +64,7 @@ test("for a witness, only the data directory is removed", async () => {
   for (const entry of ["pki", "witness"]) mkdirSync(join(dataDir, entry));
   writeFileSync(join(dataDir, "pki/peer.key"), "");
   const node = { dataDir, dockerHost: undefined };
-  expect(await surveyNode(node)).toEqual([`${dataDir} (witness, pki), including the witness's voting state`]);
+  expect(await describeNodeRemoval(node)).toEqual([`${dataDir} (witness, pki), including the witness's voting state`]);
   const output: string[] = [];
   await removeNode(node, async (line) => void output.push(line));
   expect(output).toEqual([`Removed ${dataDir}.`]);
@@ -201,7 +201,7 @@ test("files that were in the directory before the node was created are kept", as
   }
   try {
     for (let round = 0; round < 2; round++) {
-      expect(await surveyNode({ dataDir })).toEqual([]);
+      expect(await describeNodeRemoval({ dataDir })).toEqual([]);
       await protectExistingEntries(realDisk, dataDir);
       recordRole(dataDir, "server");
       mkdirSync(join(dataDir, "store"));

@@ -38,7 +38,7 @@ import { stopProxy } from "../../proxy/dataplane/control/spawn.ts";
 import { defaultPrivateAddress } from "../../proxy/dataplane/nftables/host_network.ts";
 import { offlineCacheDirectory } from "../agent/agent_files.ts";
 import { clusterUidPath } from "../datastore/cluster_uid.ts";
-import { lockDataDirectory, runningNode } from "./host.ts";
+import { lockDataDirectory, runningNodeDataDir } from "./host.ts";
 import { releaseService, servicesOf } from "./uninstall_services.ts";
 
 const containerGraceSeconds = 2;
@@ -54,10 +54,10 @@ export async function directoriesOf({ dataDir, program }: LocalNode, disk: DiskR
 }
 
 /** Describes what would be removed. Empty if there is nothing. */
-export async function surveyHost(node: LocalNode): Promise<string[]> {
+export async function describeHostRemoval(node: LocalNode): Promise<string[]> {
   const lines: string[] = [];
   for (const dataDir of await directoriesOf(node)) {
-    const nodeLines = await surveyNode({ dataDir });
+    const nodeLines = await describeNodeRemoval({ dataDir });
     lines.push(...nodeLines);
     for (const { unit, pointer } of await servicesOf(realDisk, dataDir))
       if (nodeLines.length > 0 || existsSync(pointer))
@@ -75,7 +75,7 @@ export async function cleanHost(node: LocalNode, print: (line: string) => Promis
   for (const dataDir of await directoriesOf(node)) {
     const services = await servicesOf(realDisk, dataDir);
     for (const { unit } of services) await stopService(unit);
-    if ((await surveyNode({ dataDir })).length > 0) await removeNode({ ...node, dataDir }, print);
+    if ((await describeNodeRemoval({ dataDir })).length > 0) await removeNode({ ...node, dataDir }, print);
     for (const kind of services) {
       for (const line of await releaseService(realDisk, kind, !node.program)) await print(line);
       // This fails harmlessly if the directory is not empty. It may still hold the file that records the other
@@ -91,7 +91,7 @@ export async function cleanHost(node: LocalNode, print: (line: string) => Promis
 }
 
 /** Describes what would be removed for one node. Returns an empty list if the directory contains no node. */
-export async function surveyNode({ dataDir }: Pick<LocalNode, "dataDir">): Promise<string[]> {
+export async function describeNodeRemoval({ dataDir }: Pick<LocalNode, "dataDir">): Promise<string[]> {
   const entries = await ownEntriesIn(realDisk, dataDir);
   if (entries.length === 0) return [];
   if (isWitnessDirectory(dataDir)) return [`${dataDir} (${entries.join(", ")}), including the witness's voting state`];
@@ -110,7 +110,7 @@ export async function surveyNode({ dataDir }: Pick<LocalNode, "dataDir">): Promi
 export async function removeNode(
   { dataDir, dockerHost }: Pick<LocalNode, "dataDir" | "dockerHost">,
   print: (line: string) => Promise<void>,
-  findRunningNode: () => Promise<string | undefined> = runningNode,
+  findRunningNode: () => Promise<string | undefined> = runningNodeDataDir,
 ): Promise<void> {
   const unlock = await lockDataDirectory(dataDir);
   const trashDirectories = trashDirectoriesOf(dataDir);
@@ -157,13 +157,13 @@ export async function removeNode(
 }
 
 /**
- * Removes what is not in the data directory: containers, the proxy, the pod network and mounts. `otherNode` is the data
+ * Removes what is not in the data directory: containers, the proxy, the pod network and mounts. `otherNodeDataDir` is the data
  * directory of another node that is running on this host, and so owns the network.
  */
 async function removeFromHost(
   dataDir: string,
   dockerHost: string | undefined,
-  otherNode: string | undefined,
+  otherNodeDataDir: string | undefined,
   print: (line: string) => Promise<void>,
 ): Promise<void> {
   const { log, clock } = realEnv({ logLevel: "error", logFormat: "text" });
@@ -171,10 +171,10 @@ async function removeFromHost(
   // Containers are labelled by cluster, not by node. Two nodes of one cluster on this host, such as a restored node and
   // the node that it replaces, therefore share their containers.
   const sharesContainers =
-    otherNode !== undefined && clusterUid !== undefined && clusterUidOf(otherNode) === clusterUid;
+    otherNodeDataDir !== undefined && clusterUid !== undefined && clusterUidOf(otherNodeDataDir) === clusterUid;
   if (sharesContainers && ["kubelet", "pods"].some((entry) => existsSync(join(dataDir, entry))))
     throw new Error(
-      `${dataDir} was not removed, because the running node in ${otherNode} belongs to the same cluster, and its pods may use files there. ` +
+      `${dataDir} was not removed, because the running node in ${otherNodeDataDir} belongs to the same cluster, and its pods may use files there. ` +
         "Stop that node, repeat this command, and start the node again. Its pods are restarted",
     );
   // True if a node has run here and changed the network. False, for example, for a witness whose join failed. The
@@ -200,8 +200,9 @@ async function removeFromHost(
       );
   }
   const keepsDirectory = (await keptEntriesIn(realDisk, dataDir)).includes("proxy");
-  await stopProxy(join(dataDir, "proxy"), { clock, log, keepsRules: otherNode !== undefined, keepsDirectory });
-  if (otherNode !== undefined) await print(`The pod network was kept, because the node in ${otherNode} uses it.`);
+  await stopProxy(join(dataDir, "proxy"), { clock, log, keepsRules: otherNodeDataDir !== undefined, keepsDirectory });
+  if (otherNodeDataDir !== undefined)
+    await print(`The pod network was kept, because the node in ${otherNodeDataDir} uses it.`);
   else if (hasRun) await removeNetwork(dataDir, log, print);
   await unmountBelow(dataDir);
   await rm(offlineCacheDirectory(dataDir), { recursive: true, force: true });

@@ -94,7 +94,7 @@ export async function up(argv: readonly string[], version: string): Promise<numb
   let setup: NodeSetup;
   let sources: ConfigSources;
   try {
-    const host = { disk: realDisk, executable: process.execPath, resolve: resolvePath };
+    const host = { disk: realDisk, executable: process.execPath, resolvePath };
     setup = await readNodeSetup({ ...host, kind: nodeService, command: upCommand, sources: ownSources });
     sources = { ...ownSources, inherited: setup.inherited };
     config = await waitForAddress(() => readConfig(sources), realClock, print);
@@ -202,7 +202,7 @@ export async function up(argv: readonly string[], version: string): Promise<numb
   const guard = new GuardProcess({
     directory: guardDirectory(config.dataDir),
     watchdog: watchdogDevice === "none" ? undefined : () => prepareWatchdog(watchdogDevice),
-    systemd: existsSync(bootedPath),
+    usesSystemd: existsSync(bootedPath),
     clock: env.clock,
     log: env.log.with({ area: "fencing" }),
   });
@@ -261,7 +261,7 @@ export async function up(argv: readonly string[], version: string): Promise<numb
         connectInside: (...target) => netnsDialer.connect(...target),
       },
       storageDirectories: realVolumeDirectories,
-      directoryCopies: async () =>
+      loadDirectoryCopier: async () =>
         (await import("../../additions/volumes/move/real/directory_copies.ts")).realDirectoryCopies,
       webSocketClient: {
         // Loaded on first use, for the logs and streams of pods on other nodes.
@@ -275,7 +275,7 @@ export async function up(argv: readonly string[], version: string): Promise<numb
       readFlows: readKernelFlows,
       localNetworks: hostNetworks,
       localAddresses: hostAddresses,
-      addressesOf: publicAddressesOf,
+      resolveHost: publicAddressesOf,
       openEtcdStore: async (options) => (await import("../../store/etcd/client/store.ts")).openEtcdStore(options),
       startEtcdServer: async (options) => (await import("../../store/etcd/server/server.ts")).startEtcdServer(options),
       connectProxy: () =>
@@ -287,7 +287,7 @@ export async function up(argv: readonly string[], version: string): Promise<numb
           clock: env.clock,
           log: env.log.with({ area: "proxy" }),
         }),
-      failed: (error) => {
+      onFatalError: (error) => {
         env.log.error("fatal error, shutting down the node", { error: describeError(error) });
         exit.resolve(exitCodeOf(error));
       },
@@ -338,10 +338,10 @@ export async function up(argv: readonly string[], version: string): Promise<numb
  * server does not retain the memory used to decrypt and unpack the backup.
  */
 async function restoreIfEmpty(
-  { restore, dataDir, server, localStoragePath }: Config,
+  { restoreArguments, dataDir, server, localStoragePath }: Config,
   { disk, log }: Env,
 ): Promise<number> {
-  if (restore === undefined) return 0;
+  if (restoreArguments === undefined) return 0;
   const { containsStore } = await import("../../store/recovery/recovery.ts");
   if (await containsStore(disk, join(dataDir, "store"))) {
     // Do not start on a store that was not restored. The start would look like a successful restore, but would serve a
@@ -358,7 +358,7 @@ async function restoreIfEmpty(
       "--restore cannot be used with --server: restore the first server, and join the others to it",
     );
   const { executable, args } = selfCommand("restore");
-  const child = spawn(executable, [...args, ...restore, `--data-dir=${dataDir}`, "--starting"], {
+  const child = spawn(executable, [...args, ...restoreArguments, `--data-dir=${dataDir}`, "--starting"], {
     // Standard output is reserved for the line that reports readiness.
     stdio: ["inherit", 2, 2],
     env: { ...process.env, WHERRY_DEFAULT_LOCAL_STORAGE_PATH: localStoragePath },

@@ -22,7 +22,7 @@ import { readWitnessConfig, type WitnessConfig, witnessCommand } from "../config
 import { linkWithFallbackAddresses } from "../members/fallback_addresses.ts";
 import { JoinError, membershipOf, requestJoin } from "../members/join.ts";
 import { cloneError, untilRemoved, witnessRemovedError } from "../members/removal.ts";
-import { checkTokenAfterJoin, rememberCluster } from "../members/token_flag.ts";
+import { checkTokenAfterJoin, saveCaHash } from "../members/token_flag.ts";
 import { serveWitnessCall } from "../rpc/witness_link.ts";
 import { DataDirectoryInUse, hostAddress, hostName, lockDataDirectory, resolvePath, waitForAddress } from "./host.ts";
 import { recordStart } from "./installation.ts";
@@ -46,7 +46,7 @@ export async function witness(argv: readonly string[], version: string): Promise
       hostName,
       hostAddress,
     };
-    const host = { disk: realDisk, executable: process.execPath, resolve: resolvePath };
+    const host = { disk: realDisk, executable: process.execPath, resolvePath };
     setup = await readNodeSetup({ ...host, kind: witnessService, command: witnessCommand, sources: ownSources });
     const sources = { ...ownSources, inherited: setup.inherited };
     settings = givenSettings(witnessCommand, sources);
@@ -110,7 +110,7 @@ export async function witness(argv: readonly string[], version: string): Promise
     const directory = `${config.dataDir}/witness`;
     const { peerAddresses } = self;
     const publicKey = identity.publicKeySha256;
-    const applicant: JoiningMember = {
+    const joiningNode: JoiningMember = {
       nodeName: config.name,
       publicKey,
       version,
@@ -120,8 +120,8 @@ export async function witness(argv: readonly string[], version: string): Promise
     };
     const slot = (await containsWitness(disk, directory))
       ? undefined
-      : await join(config, applicant, env, shutdown.signal);
-    if (slot !== undefined) await rememberCluster(config, disk);
+      : await join(config, joiningNode, env, shutdown.signal);
+    if (slot !== undefined) await saveCaHash(config, disk);
     return startWitness({
       disk,
       clock,
@@ -162,7 +162,7 @@ export async function witness(argv: readonly string[], version: string): Promise
 
 async function join(
   { server, token }: WitnessConfig,
-  applicant: JoiningMember,
+  joiningNode: JoiningMember,
   env: Env,
   signal: AbortSignal,
 ): Promise<MemberSlot> {
@@ -172,6 +172,6 @@ async function join(
         'To get a token, run "wherry token create --role witness" on that server',
     );
   return membershipOf(
-    await requestJoin({ server, token, role: "witness", applicant, responseSchema: MemberGrant }, env, signal),
+    await requestJoin({ server, token, role: "witness", joiningNode, responseSchema: MemberGrant }, env, signal),
   );
 }

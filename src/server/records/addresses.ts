@@ -13,13 +13,13 @@ interface OtherNode {
    * The source address of the node's tunnels. Set only for a roaming agent, which connects over WireGuard and may be
    * behind NAT.
    */
-  readonly roamsFrom?: string | undefined;
+  readonly roamingSourceAddress?: string | undefined;
 }
 
 /** The addresses that are already in use, against which an agent's new address is checked. */
 export interface AddressesInUse {
   /** The source addresses of the agent's tunnels, as seen by the servers. */
-  readonly observed: readonly string[];
+  readonly tunnelSourceAddresses: readonly string[];
   /** The name of the server that runs this check. */
   readonly serverName: string;
   /** The cluster's pod and Service CIDRs. */
@@ -50,12 +50,15 @@ export function addressProblem({ type, address = "" }: NodeAddress, inUse: Addre
   const isSame = (other = "") => canonical(other) === canonical(address);
   // Always allow the address that the agent connects from. DHCP may have given the agent an address that another Node
   // still lists.
-  if (inUse.observed.some(isSame)) return undefined;
-  const isAgentOnServerHost = inUse.observed.some((candidate) => isIn(canonical(candidate), loopbackCidrs));
+  if (inUse.tunnelSourceAddresses.some(isSame)) return undefined;
+  const isAgentOnServerHost = inUse.tunnelSourceAddresses.some((candidate) =>
+    isIn(canonical(candidate), loopbackCidrs),
+  );
   if (isIn(address, isAgentOnServerHost ? reservedCidrs : [...reservedCidrs, ...loopbackCidrs]))
     return "other hosts cannot reach it";
   // Agents behind different NAT gateways can have the same private address.
-  const isBehindNat = ({ roamsFrom }: OtherNode) => roamsFrom !== undefined && !isSame(roamsFrom);
+  const isBehindNat = ({ roamingSourceAddress }: OtherNode) =>
+    roamingSourceAddress !== undefined && !isSame(roamingSourceAddress);
   const nodeWithAddress = inUse.otherNodes
     .filter((node) => !isBehindNat(node) && !(isAgentOnServerHost && node.name === inUse.serverName))
     .find(({ addresses }) => addresses.some((candidate) => isSame(candidate.address)));

@@ -31,12 +31,12 @@ const port = 443;
 export class TestNodes {
   readonly clock = new VirtualClock();
   /** Every request that a server has sent to another. */
-  readonly sent: { readonly url: string; readonly init: RequestInit }[] = [];
+  readonly sentRequests: { readonly url: string; readonly init: RequestInit }[] = [];
   /** The servers that run an earlier release. */
   readonly serversOnEarlierRelease = new Set(["old"]);
   readonly urls = new Map(["n1", "n2", "old"].map((name) => [name, `https://${name}`]));
   /** The handler of the upgrade operation on every node. Tests replace it. */
-  install: Installation["handle"] = unused;
+  handleUpgrade: Installation["handle"] = unused;
   /** The number of upgraded connections that the serving side has not closed. */
   openConnections = 0;
   /** The clock skew of each server. */
@@ -49,7 +49,7 @@ export class TestNodes {
   constructor() {
     for (const name of this.urls.keys()) this.#startServer(name);
     for (const handlers of this.#handlers.values()) {
-      handlers.handle(upgradeOperation, (request) => this.install(request));
+      handlers.handle(upgradeOperation, (request) => this.handleUpgrade(request));
       handlers.start();
     }
   }
@@ -72,7 +72,7 @@ export class TestNodes {
    */
   readonly httpClient: HttpClient = {
     fetch: (url, { tls, ...init } = {}) => {
-      this.sent.push({ url, init });
+      this.sentRequests.push({ url, init });
       const organizations = tls?.certificatePem?.split(",");
       const peer = { address: "192.0.2.1", ...(organizations && { certificate: { commonName: "c", organizations } }) };
       return requireEntry(this.#listeners, new URL(url).host).fetch(port, new Request(url, init), peer);
@@ -81,7 +81,7 @@ export class TestNodes {
 
   readonly httpRelay: HttpRelay = {
     send: ({ url, headers, signal }) => {
-      this.sent.push({ url, init: { headers } });
+      this.sentRequests.push({ url, init: { headers } });
       const request = new Request(url, { headers, signal });
       const connect = () => this.#connect();
       return requireEntry(this.#listeners, new URL(url).host).upgrade(port, request, { address: "192.0.2.1" }, connect);
@@ -126,10 +126,10 @@ export class TestNodes {
         servers: { urlOf: (name) => this.urls.get(name), otherNames },
         cluster: nodeName === "n1" ? this.#startWitness() : undefined,
         tunnels: {
-          to: (name) => (name === agent ? tunnel : undefined),
+          newestTunnelTo: (name) => (name === agent ? tunnel : undefined),
           forwardUrl: (name) => this.urls.get(otherNames().find((server) => agentsByServer[server] === name) ?? ""),
         },
-        volumeCalls: { delegating: (_, send) => send() },
+        volumeCalls: { runWithDelegation: (_, send) => send() },
         kubelet: () => testKubelet(nodeName),
         stopSignal: shutdown.signal,
       },
@@ -155,7 +155,7 @@ export class TestNodes {
       // In these tests, a pod has the same name as its node.
       readPod: async (_, nodeName) => ({ metadata: {}, spec: { nodeName, containers: [{ name: "c" }] } }),
     });
-    const handlerWithRpc = rpc.serve(api, api);
+    const handlerWithRpc = rpc.withRpcRoute(api, api);
     const activeHandler = () => (this.serversOnEarlierRelease.has(name) ? api : handlerWithRpc);
     return {
       fetch: async (request, peer) =>
@@ -193,7 +193,7 @@ export class TestNodes {
       callWitness: (_id: bigint, request: Uint8Array) =>
         Promise.race([
           lost.promise,
-          serveWitnessCall({ handle: (upgradeRequest) => this.install(upgradeRequest) }, request),
+          serveWitnessCall({ handle: (upgradeRequest) => this.handleUpgrade(upgradeRequest) }, request),
         ]),
     };
   }

@@ -11,7 +11,7 @@ type Feature = "operations" | "kubelet" | "remote kubelet" | "processes";
 const allFeatures: readonly Feature[] = ["operations", "kubelet", "remote kubelet", "processes"];
 /**
  * The features of a server that runs an earlier release. "processes" is missing because that release runs exec over
- * WebSockets, which earlier_kubelet.test.ts covers.
+ * WebSockets, which legacy_kubelet.test.ts covers.
  */
 const earlierReleaseFeatures: readonly Feature[] = ["operations", "kubelet", "remote kubelet"];
 
@@ -62,9 +62,9 @@ describe.each([...transports])("$title", ({ node, nodeToStop, features }) => {
 
   test("returns the result, or the handler's error", async () => {
     const { nodes, run, failure, status } = start();
-    nodes.install = async () => ({ version: "1", isReady: true });
+    nodes.handleUpgrade = async () => ({ version: "1", isReady: true });
     expect(await run(status())).toEqual({ version: "1", isReady: true });
-    nodes.install = () => Promise.reject(new StatusError(422, "UpgradeRejected", "the disk is read-only"));
+    nodes.handleUpgrade = () => Promise.reject(new StatusError(422, "UpgradeRejected", "the disk is read-only"));
     expect(await failure(status())).toMatchObject({ code: 422, message: expect.stringContaining("read-only") });
   });
 
@@ -77,7 +77,7 @@ describe.each([...transports])("$title", ({ node, nodeToStop, features }) => {
   test("fails with 503 if the node dies during the call, and does not repeat the call", async () => {
     const { nodes, failure, status, stopSoon } = start();
     let calls = 0;
-    nodes.install = () => {
+    nodes.handleUpgrade = () => {
       calls++;
       return neverResolve();
     };
@@ -88,7 +88,7 @@ describe.each([...transports])("$title", ({ node, nodeToStop, features }) => {
 
   test("waits for a slow handler until the caller's timeout", async () => {
     const { nodes, clock, failure, status } = start();
-    nodes.install = neverResolve;
+    nodes.handleUpgrade = neverResolve;
     const startMs = clock.monotonicMs();
     expect(await failure(status(45_000))).toMatchObject({ code: 503, message: expect.stringContaining("timed out") });
     expect(Math.round((clock.monotonicMs() - startMs) / 1000)).toBe(45);

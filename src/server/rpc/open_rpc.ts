@@ -17,7 +17,7 @@ import type { AgentVolumeCalls } from "../agent_hub/volume_calls.ts";
 import type { Servers } from "../members/membership.ts";
 import { tunnelKubelet } from "../tunnel/kubelet_stream.ts";
 import { callOperationViaTunnel } from "../tunnel/operation_stream.ts";
-import { type ApiUser, EarlierServers, type EarlierServersOptions } from "./earlier_servers.ts";
+import { type ApiUser, LegacyServerClient, type LegacyServerOptions } from "./legacy_servers.ts";
 import { nodeUnreachableError, type ServerAddress } from "./node_link.ts";
 import { NodeRouter } from "./router.ts";
 import { ServerLinks } from "./server_links.ts";
@@ -25,7 +25,7 @@ import { withServerRoutes } from "./server_routes.ts";
 import { witnessLink } from "./witness_link.ts";
 
 export type RpcEnv = Pick<Env, "clock" | "httpClient" | "httpRelay"> &
-  Pick<EarlierServersOptions, "pki" | "dialer" | "webSocketClient">;
+  Pick<LegacyServerOptions, "pki" | "dialer" | "webSocketClient">;
 
 export interface RpcOptions {
   readonly nodeName: string;
@@ -33,8 +33,8 @@ export interface RpcOptions {
   readonly servers: Pick<Servers, "urlOf" | "otherNames">;
   /** Undefined with an external etcd, which has no witnesses. */
   readonly cluster: Parameters<typeof witnessLink>[0] | undefined;
-  readonly tunnels: Pick<AgentTunnels, "to" | "forwardUrl">;
-  readonly volumeCalls: Pick<AgentVolumeCalls, "delegating">;
+  readonly tunnels: Pick<AgentTunnels, "newestTunnelTo" | "forwardUrl">;
+  readonly volumeCalls: Pick<AgentVolumeCalls, "runWithDelegation">;
   /** This node's kubelet, once it runs. */
   readonly kubelet: () => KubeletLink | undefined;
   readonly stopSignal: AbortSignal;
@@ -51,11 +51,11 @@ export interface Rpc {
   readonly route: VolumeService;
   readonly kubelets: KubeletDirectory;
   /** Returns a client for the API of the other server at `url`, which acts as `user`. */
-  apiAt(url: string, user: ApiUser): HttpClient;
+  apiClientFor(url: string, user: ApiUser): HttpClient;
   /** Whether the named server currently runs an earlier release. Throws 503 if that server does not respond. */
   isEarlierServer(name: string): Promise<boolean>;
   /** Wraps the `inner` handler with the route that serves RPC calls from other servers. */
-  serve(inner: HttpHandler, api: Pick<ApiHandler, "fetchAs">): HttpHandler;
+  withRpcRoute(inner: HttpHandler, api: Pick<ApiHandler, "fetchAs">): HttpHandler;
 }
 
 export function openRpc(options: RpcOptions, env: RpcEnv): Rpc {
@@ -63,8 +63,8 @@ export function openRpc(options: RpcOptions, env: RpcEnv): Rpc {
   const { clock } = env;
   const handlers = new NodeOperations(nodeName, clock, stopSignal);
   const credentials = new CallCredentials(ca.privateKeyPem, clock);
-  const earlierServers = new EarlierServers({ ...env, nodeName, ca, stopSignal });
-  const links = new ServerLinks({ ...env, caPem: ca.certificatePem, credentials, earlier: earlierServers });
+  const legacyServerClient = new LegacyServerClient({ ...env, nodeName, ca, stopSignal });
+  const links = new ServerLinks({ ...env, caPem: ca.certificatePem, credentials, legacy: legacyServerClient });
   const serverNamed = (name: string): ServerAddress | undefined => {
     const url = servers.otherNames().includes(name) ? servers.urlOf(name) : undefined;
     return url === undefined ? undefined : { name, url };
@@ -75,17 +75,17 @@ export function openRpc(options: RpcOptions, env: RpcEnv): Rpc {
   };
   const router = new NodeRouter({
     nodeName,
-    own: {
+    localLink: {
       open: async (request) => handlers.open(request),
       get kubelet() {
         return options.kubelet();
       },
     },
     agentLink(name) {
-      const tunnel = tunnels.to(name);
+      const tunnel = tunnels.newestTunnelTo(name);
       if (tunnel === undefined) return undefined;
       return {
-        open: (request) => volumeCalls.delegating(request, () => callOperationViaTunnel(tunnel, request)),
+        open: (request) => volumeCalls.runWithDelegation(request, () => callOperationViaTunnel(tunnel, request)),
         kubelet: tunnelKubelet(tunnel, name),
       };
     },
@@ -101,7 +101,7 @@ export function openRpc(options: RpcOptions, env: RpcEnv): Rpc {
       callAll(caller, servers.otherNames(), operation, request, { timeoutMs }),
     route: (request) => router.open(request),
     kubelets: (name) => router.kubelet(name),
-    apiAt(url, user) {
+    apiClientFor(url, user) {
       const server = serverAt(url);
       if (server !== undefined) return links.api(server, user);
       return { fetch: () => Promise.reject(new Error("it is no longer a server of this cluster")) };
@@ -113,6 +113,6 @@ export function openRpc(options: RpcOptions, env: RpcEnv): Rpc {
         throw nodeUnreachableError(name, describeError(error));
       });
     },
-    serve: (inner, api) => withServerRoutes(inner, api, { nodeName, router, credentials, clock, stopSignal }),
+    withRpcRoute: (inner, api) => withServerRoutes(inner, api, { nodeName, router, credentials, clock, stopSignal }),
   };
 }

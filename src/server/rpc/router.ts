@@ -8,7 +8,7 @@ import { type NodeLink, nodeUnreachableError, type ServerAddress } from "./node_
 export interface RouterOptions {
   readonly nodeName: string;
   /** The link to this server's own node. */
-  readonly own: NodeLink;
+  readonly localLink: NodeLink;
   /** Returns the link to an agent, or undefined if this server has no tunnel to it. */
   agentLink(nodeName: string): NodeLink | undefined;
   /** Returns the link to a witness, or undefined if no witness has that name. */
@@ -56,7 +56,7 @@ export class NodeRouter {
   /** Finds the link to a node. A call that was already forwarded is not forwarded again, so that it cannot loop. */
   #linkTo(nodeName: string, isForwarded: boolean): NodeLink | undefined {
     const options = this.#options;
-    const direct = nodeName === options.nodeName ? options.own : options.agentLink(nodeName);
+    const direct = nodeName === options.nodeName ? options.localLink : options.agentLink(nodeName);
     if (direct !== undefined || isForwarded) return direct;
     const server = options.serverOf(nodeName);
     return server && options.linkVia(server, nodeName);

@@ -14,7 +14,7 @@ import { Tunnel } from "../../protocols/tunnel/tunnel.ts";
 import { tunnelProtocol } from "../tunnel/agent_protocol.ts";
 import { type KubeletStreamHeader, tunnelKubelet } from "../tunnel/kubelet_stream.ts";
 import { operationBody } from "../tunnel/operation_stream.ts";
-import type { ApiUser, EarlierServers } from "./earlier_servers.ts";
+import type { ApiUser, LegacyServerClient } from "./legacy_servers.ts";
 import { type NodeLink, nodeUnreachableError, type ServerAddress } from "./node_link.ts";
 import { type ServerCall, urlOfCall } from "./server_protocol.ts";
 
@@ -22,7 +22,7 @@ export interface ServerLinksOptions extends Pick<Env, "clock" | "httpClient" | "
   readonly caPem: string;
   readonly credentials: CallCredentials;
   /** The legacy transport, for servers that run an earlier release. */
-  readonly earlier: Pick<EarlierServers, "link" | "api">;
+  readonly legacy: Pick<LegacyServerClient, "link" | "api">;
 }
 
 type Signal = AbortSignal | null | undefined;
@@ -45,11 +45,11 @@ export class ServerLinks {
 
   /** Returns a link to `node`, which is either `server` itself or an agent that has a tunnel to it. */
   link(server: ServerAddress, node: string): NodeLink {
-    const legacyLink = () => this.#options.earlier.link(server, node);
+    const legacyLink = () => this.#options.legacy.link(server, node);
     const stream = <T>(purpose: KubeletStreamHeader["type"], use: (kubelet: KubeletLink) => Promise<T>) =>
       this.#send(server, node, undefined, {
         current: async () => use(tunnelKubelet(await this.#dial(server, { purpose, node }), node)),
-        earlier: () => use(legacyLink().kubelet),
+        legacy: () => use(legacyLink().kubelet),
       });
     return {
       open: (request) => {
@@ -58,7 +58,7 @@ export class ServerLinks {
         return this.#send(server, node, signal, {
           current: () =>
             operationBody(node, this.#fetch(server, { purpose: "operation", node, operation, access }, init)),
-          earlier: () => legacyLink().open(request),
+          legacy: () => legacyLink().open(request),
         });
       },
       kubelet: {
@@ -69,7 +69,7 @@ export class ServerLinks {
         serve: (method, path, signal) =>
           this.#send(server, node, signal, {
             current: () => this.#fetch(server, { purpose: "kubelet", node, path }, { method, signal }),
-            earlier: () => legacyLink().kubelet.serve(method, path, signal),
+            legacy: () => legacyLink().kubelet.serve(method, path, signal),
           }),
       },
     };
@@ -83,7 +83,7 @@ export class ServerLinks {
         const identity = { user: user.name, ...(user.group === undefined ? {} : { group: user.group }) };
         return this.#send(server, server.name, init.signal, {
           current: () => this.#fetch(server, { purpose: "api", ...identity, path: pathname + search }, init),
-          earlier: () => this.#options.earlier.api(user).fetch(url, init),
+          legacy: () => this.#options.legacy.api(user).fetch(url, init),
         });
       },
     };
@@ -107,19 +107,19 @@ export class ServerLinks {
     return !isCurrent;
   }
 
-  /** Sends a call with `senders.current` or `senders.earlier`, depending on the server's release. */
+  /** Sends a call with `senders.current` or `senders.legacy`, depending on the server's release. */
   async #send<T>(
     server: ServerAddress,
     node: string,
     signal: Signal,
-    senders: { current(): Promise<T>; earlier(): Promise<T> },
+    senders: { current(): Promise<T>; legacy(): Promise<T> },
   ): Promise<T> {
     if (!server.url.startsWith("https://"))
       throw nodeUnreachableError(node, `the URL of server "${server.name}" is not HTTPS`);
     for (let isRetry = false; ; isRetry = true)
       try {
         const isEarlier = !this.#urlsWithRpcRoute.has(server.url) && (await this.runsEarlierRelease(server, signal));
-        return await (isEarlier ? senders.earlier() : senders.current());
+        return await (isEarlier ? senders.legacy() : senders.current());
       } catch (error) {
         if (signal?.aborted) throw error;
         const code = error instanceof StatusError ? error.code : undefined;
@@ -153,7 +153,7 @@ export class ServerLinks {
     headers.set("authorization", credentials.sign(server.name, { method, url }, bytes));
     const response = await httpClient.fetch(url.href, { ...init, headers, tls: { caPem } });
     if (response.status !== 401) return response;
-    credentials.learnTime(server.name, response.headers);
+    credentials.recordClockOffset(server.name, response.headers);
     throw readStatus(401, await readBodyText(response.body, maxStatusBytes));
   }
 
@@ -166,7 +166,7 @@ export class ServerLinks {
     const connection = await this.#withConnectTimeout(undefined, async (signal) => {
       const request = { url: url.href, method: "GET", headers, body: null, tls: { caPem }, signal };
       const { status, headers: received, body, switched } = await httpRelay.send(request);
-      if (status === 401) credentials.learnTime(server.name, received);
+      if (status === 401) credentials.recordClockOffset(server.name, received);
       if (switched === undefined) throw readStatus(status, await readBodyText(body, maxStatusBytes));
       return switched;
     });

@@ -27,7 +27,7 @@ function start() {
       nodes.handlers(name).handle(operation(allowed), async () => name);
   const run = <T>(work: Promise<T>) => nodes.clock.complete(work, 60_000);
   const call = (name: string) => run(nodes.server().caller.call(name, operation("servers"), {}).catch(String));
-  const lastSent = () => nodes.sent.at(-1) ?? expect.unreachable("nothing was sent");
+  const lastSent = () => nodes.sentRequests.at(-1) ?? expect.unreachable("nothing was sent");
   return { nodes, run, call, lastSent };
 }
 
@@ -120,7 +120,7 @@ test("calls keep working while a server is upgraded and rolled back", async () =
     expect(lastSent().url.includes("/wherry/v1/rpc")).toBe(!runsOlderRelease);
     expect(await nodes.server().isEarlierServer("old")).toBe(runsOlderRelease);
   }
-  const schemes = nodes.sent.map(({ init }) => new Headers(init.headers).get("authorization")?.split(" ")[0]);
+  const schemes = nodes.sentRequests.map(({ init }) => new Headers(init.headers).get("authorization")?.split(" ")[0]);
   expect(new Set(schemes)).toEqual(new Set([undefined, "Wherry-RPC"]));
   for (const name of ["n1", "n2", "a3", "w", "removed"]) expect(await nodes.server().isEarlierServer(name)).toBe(false);
 });
@@ -129,7 +129,7 @@ test("a call fails if the target's URL is not HTTPS or belongs to a different se
   const { nodes, call } = start();
   nodes.urls.set("plain", "http://n2");
   expect(await call("plain")).toContain("is not HTTPS");
-  expect(nodes.sent).toEqual([]);
+  expect(nodes.sentRequests).toEqual([]);
   for (const actualServer of ["n2", "old"]) {
     nodes.urls.set("gone", `https://${actualServer}`);
     expect(await call("gone")).toContain('cannot reach node "gone"');
@@ -140,7 +140,7 @@ test("a forwarded API request gets only the permissions of the named component",
   const { nodes, run } = start();
   for (const server of ["https://n2", "https://old"]) {
     const status = async (group: string | undefined, headers = {}) => {
-      const api = nodes.server().apiAt(server, { name: "system:kube-proxy", group });
+      const api = nodes.server().apiClientFor(server, { name: "system:kube-proxy", group });
       return (await run(api.fetch(`${server}/metrics`, { headers }))).status;
     };
     expect([await status("system:masters"), await status(undefined)]).toEqual([200, 403]);

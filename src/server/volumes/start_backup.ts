@@ -1,13 +1,13 @@
 /** Registers this node's RPC handlers for volume backups. Their code is loaded on the first request. */
 
-import { earlierBackupOperation } from "../../additions/volumes/backup/earlier_release.ts";
+import { legacyBackupOperation } from "../../additions/volumes/backup/legacy_rpc.ts";
 import type { NodeBackup } from "../../additions/volumes/backup/node_backup.ts";
 import {
   backupNamesOperation,
   forgetOperation,
   maintenanceOperation,
+  preflightOperation,
   saveOperation,
-  surveyOperation,
 } from "../../additions/volumes/backup/operations.ts";
 import { describeError } from "../../env/log.ts";
 import type { VolumeContext } from "./volume_context.ts";
@@ -35,10 +35,10 @@ export function registerBackupHandlers(context: VolumeContext): void {
     nodeBackup ??= createNodeBackup();
     return nodeBackup;
   };
-  handlers.handle(surveyOperation, async ({ images, file }) => (await loadNodeBackup()).survey(images, file));
+  handlers.handle(preflightOperation, async ({ images, file }) => (await loadNodeBackup()).preflight(images, file));
   handlers.handle(saveOperation, async (request, context) => (await loadNodeBackup()).save(request, context));
-  handlers.handle(earlierBackupOperation, async (request, context) =>
-    (await loadNodeBackup()).saveForEarlierRelease(request, context),
+  handlers.handle(legacyBackupOperation, async (request, context) =>
+    (await loadNodeBackup()).saveLegacyRequest(request, context),
   );
   handlers.handle(forgetOperation, async (request, { signal }) => (await loadNodeBackup()).forget(request, signal));
   handlers.handle(backupNamesOperation, async ({ repository }, { signal }) =>

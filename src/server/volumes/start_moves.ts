@@ -17,7 +17,7 @@ export function startMoves(context: VolumeContext, trash: Trash): void {
     baseDirectory: config.localStoragePath,
     files: env.podFiles,
     directories: env.storageDirectories,
-    copies: env.directoryCopies ?? unsupported,
+    loadCopier: env.loadDirectoryCopier ?? unsupported,
   });
   moves.serve(context.handlers);
   const stagingCleanup = moves.removeStaging().catch((error: unknown) => {

@@ -47,7 +47,7 @@ export function startPool({ client, caller, handlers, config, env, runtime, life
   });
   trash.registerStorage(poolStorage, {
     remove: (path) => pool.removeTrashed(path),
-    contentsOf: (path) => `${path}/data`,
+    contentsPathOf: (path) => `${path}/data`,
     // Listing the volumes mounts an existing pool.
     openRoot: () => pool.volumes().then(() => pool.root),
   });

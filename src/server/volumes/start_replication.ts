@@ -39,8 +39,8 @@ export function startReplication(
     trash,
     log,
     events: new EventRecorder({ client, clock, log, component: "volume-replication", host: config.nodeName }),
-    snapshotTogether: (orders) => snapshotTogether(snapshotEffects, orders),
-    roundTime: createRoundTimeSource(clock),
+    snapshotTogether: (specs) => snapshotTogether(snapshotEffects, specs),
+    nextRoundTimeMs: createRoundTimeSource(clock),
     isInUse: (name) => isLocalVolumeInUse(env.podFiles, podsDir, name),
     isInTrash: async (name) =>
       (await trash.list()).some(({ reason, volume }) => reason === "deleted" && volume.metadata.name === name),
@@ -70,13 +70,14 @@ export function startReplicaController(
     // - 10 s for a server with a Raft connection
     // - 25 s for an agent
     // - 60 s for a server that is monitored only through its Lease
-    detectionMs(nodeName: string) {
-      if (servers.reachability(nodeName) !== undefined) return 10_000;
+    failureDetectionMs(nodeName: string) {
+      if (servers.isReachable(nodeName) !== undefined) return 10_000;
       return servers.urlOf(nodeName) === undefined ? 25_000 : 60_000;
     },
     // True if the cluster keeps its quorum when one server fails. That takes three voting servers, or an external etcd,
     // whose quorum does not depend on the servers.
-    hasThirdVote: () => cluster === undefined || cluster.members().filter(({ role }) => role !== "learner").length >= 3,
+    hasThreeVoters: () =>
+      cluster === undefined || cluster.members().filter(({ role }) => role !== "learner").length >= 3,
   };
   const control = (term: number, signal: AbortSignal) =>
     runReplicaController({ ...options, client: api.leaderClient("system:kube-controller-manager", term) }, signal);

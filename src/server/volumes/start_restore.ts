@@ -52,7 +52,11 @@ export function startRestore(context: VolumeContext, trash: Trash): void {
   });
   servePaths(handlers, {
     ...{ nodeName, restic, files, clock, random, trash, log },
-    ownDirectories: async () => [dataDir, localStoragePath, (await runtime.version()).dataDir ?? "/var/lib/docker"],
+    protectedDirectories: async () => [
+      dataDir,
+      localStoragePath,
+      (await runtime.version()).dataDir ?? "/var/lib/docker",
+    ],
     findUse: (path) => findPathUse({ nodeName, client, runtime, files }, path),
     isHeld: async (path) => (await readPathHolds(client, nodeName)).some((hold) => hold.path === path),
   });
@@ -69,7 +73,7 @@ const backupDelayMs = 3_600_000;
  * and host path that still lacks its data, so that pods cannot use them. Await it before starting the controllers and
  * the kubelet. The data is then restored in the background.
  *
- * Scheduled backups wait for the returned `restored` promise. A backup is always overdue after a restore, so it would
+ * Scheduled backups wait for the returned `restoreFinished` promise. A backup is always overdue after a restore, so it would
  * otherwise start at once and find every volume on hold.
  */
 export async function resumeClusterRestore(
@@ -78,10 +82,10 @@ export async function resumeClusterRestore(
   { dataDir, nodeName }: Config,
   env: ServerEnv,
   lifecycle: Lifecycle,
-): Promise<{ readonly restored: Promise<void> }> {
+): Promise<{ readonly restoreFinished: Promise<void> }> {
   const { disk, clock } = env;
   const path = `${dataDir}/${clusterPlanFile}`;
-  if (!(await disk.exists(path))) return { restored: Promise.resolve() };
+  if (!(await disk.exists(path))) return { restoreFinished: Promise.resolve() };
   const log = env.log.with({ area: "restore" });
   const save = (plan: ClusterPlan) => disk.writeFileAtomic(path, encodeClusterPlan(plan), { mode: 0o600 });
   const plan = await readClusterPlan(disk, path);
@@ -124,5 +128,5 @@ export async function resumeClusterRestore(
     () => restoreEnded.abort(),
     () => restoreEnded.abort(),
   );
-  return { restored: sleep(clock, backupDelayMs, restoreEnded.signal) };
+  return { restoreFinished: sleep(clock, backupDelayMs, restoreEnded.signal) };
 }

@@ -28,5 +28,5 @@ export async function startVolumes(context: VolumeContext) {
   startReplication(context, pool, trash);
   startRestore(context, trash);
 
-  return { storagePlugins: [pool.plugin], shrinkPool: () => pool.maintenance.relieveDisk(), trash };
+  return { storagePlugins: [pool.plugin], shrinkPool: () => pool.maintenance.reclaimDiskSpace(), trash };
 }

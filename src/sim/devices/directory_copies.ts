@@ -14,7 +14,7 @@ async function decode(bytes: Bytes): Promise<FileTree> {
 
 export function simDirectoryCopies(files: SimPodFiles): DirectoryCopies {
   return {
-    async baseline(path) {
+    async recordBaseline(path) {
       const baselineTree = readTree(files, path);
       const treeReader = (selectsChanged: boolean) => () => {
         const currentTree = readTree(files, path);
@@ -24,7 +24,7 @@ export function simDirectoryCopies(files: SimPodFiles): DirectoryCopies {
             currentTree[entryPath] === null || (currentTree[entryPath] !== baselineTree[entryPath]) === selectsChanged,
         );
       };
-      return { unchanged: () => encode(treeReader(false)), changes: () => encode(treeReader(true)) };
+      return { listUnchanged: () => encode(treeReader(false)), archiveChanges: () => encode(treeReader(true)) };
     },
     archive: (path) => encode(() => readTree(files, path)),
     async summarize(path) {

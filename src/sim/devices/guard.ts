@@ -36,7 +36,7 @@ export class SimGuard implements Guard {
     return this.#clock.monotonicMs();
   }
 
-  async inherited(): Promise<readonly GuardOrder[] | undefined> {
+  async readInheritedOrders(): Promise<readonly GuardOrder[] | undefined> {
     return this.#orders;
   }
 

@@ -115,7 +115,7 @@ export class SimPool implements Pool {
 
   async shrink(): Promise<void> {}
 
-  async freeDeleted(): Promise<void> {}
+  async reclaimDeletedSpace(): Promise<void> {}
 
   async scrubIfDue(): Promise<void> {}
 
@@ -162,7 +162,7 @@ export class SimPool implements Pool {
     this.#writeFile(`${this.directoryOf(volume)}/limit`, String(limitBytes));
   }
 
-  async fitQuota(): Promise<void> {}
+  async adjustQuota(): Promise<void> {}
 
   async usage(volume: string): Promise<VolumeUsage> {
     const [usedBytes, limitBytes] = [sizeOf(this.#contents(this.#requireDataPath(volume))), this.#limit(volume)];
@@ -280,7 +280,8 @@ export class SimPool implements Pool {
     const parent = parentName === undefined ? undefined : this.read(volume, parentName);
     const changed = Object.entries(stream.contents).filter(([path, text]) => parent?.[path] !== text);
     const measured = this.#measure();
-    if (sizeOf(Object.fromEntries(changed)) >= planBudget(measured).copyBytes) throw noSpaceForCopy(volume, measured);
+    if (sizeOf(Object.fromEntries(changed)) >= planBudget(measured).availableForCopiesBytes)
+      throw noSpaceForCopy(volume, measured);
     if (isReplacement) void this.#files.removeTree(this.#snapshotDirectory(volume, name));
     return this.#storeSnapshot(volume, name, stream.id, stream.contents);
   }
@@ -293,7 +294,7 @@ export class SimPool implements Pool {
     await this.setLimit(volume, options.limitBytes);
   }
 
-  async retire(volume: string, keepAs: string): Promise<void> {
+  async convertDataToSnapshot(volume: string, keepAs: string): Promise<void> {
     if (!this.#openIfInitialized()) return;
     this.#snapshotBeforeReplacing(volume, keepAs);
     await this.#files.removeTree(this.dataPath(volume));

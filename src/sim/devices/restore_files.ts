@@ -74,7 +74,7 @@ export class SimRestoreFiles implements RestoreFiles {
     else await this.#files.writeFile(to, file.content, file.mode);
   }
 
-  shareTree(from: string, to: string): Promise<void> {
+  linkOrCopyTree(from: string, to: string): Promise<void> {
     return this.linkTree(from, to);
   }
 

@@ -142,7 +142,7 @@ test("the volumes of a deleted workload are rolled back together or not at all",
     await until("the group", isGrouped);
     await deletePods("data", "log", "both");
     write("one");
-    expect((await complete(createSnapshot(cluster, dataClaim, "good"))).along).toEqual(["log"]);
+    expect((await complete(createSnapshot(cluster, dataClaim, "good"))).otherClaims).toEqual(["log"]);
     write("two");
     await complete(rollBack(cluster, dataClaim, "good"));
     expect(read()).toEqual(["one", "one"]);

@@ -114,7 +114,10 @@ function powerOff(node: SimulatedNode): void {
 }
 
 /** Cuts the node's power right after the next call to this method of its storage pool. */
-function powerOffAfter(node: SimulatedNode, method: "snapshot" | "receive" | "clone" | "writeEpoch" | "retire"): void {
+function powerOffAfter(
+  node: SimulatedNode,
+  method: "snapshot" | "receive" | "clone" | "writeEpoch" | "convertDataToSnapshot",
+): void {
   const original = node.pool[method].bind(node.pool) as (...args: unknown[]) => Promise<never>;
   const spy = spyOn(node.pool, method).mockImplementation(async (...args: unknown[]) => {
     const result = await original(...args);
@@ -299,7 +302,7 @@ test("a power cut of either node at each step of a drain loses nothing", () =>
       ["standby", "receive"],
       ["standby", "clone"],
       ["standby", "writeEpoch"],
-      ["holder", "retire"],
+      ["holder", "convertDataToSnapshot"],
     ] as const;
     for (const [role, method] of steps) {
       const { epoch } = record();
@@ -320,7 +323,7 @@ test("a power cut of either node at each step of a drain loses nothing", () =>
 
 test("a power cut at any step of a failover loses no additional data", () =>
   run(automaticFailover, async ({ ledger, holder, standby, until, writesOn, wait, cluster }) => {
-    const restartAfter = async (node: SimulatedNode, method: "clone" | "writeEpoch" | "retire") => {
+    const restartAfter = async (node: SimulatedNode, method: "clone" | "writeEpoch" | "convertDataToSnapshot") => {
       powerOffAfter(node, method);
       // Ignore a failed start, because the power may be cut before the node is ready.
       if (!node.isRunning) void node.start().catch(() => undefined);
@@ -332,7 +335,7 @@ test("a power cut at any step of a failover loses no additional data", () =>
     for (const method of ["clone", "writeEpoch"] as const) await restartAfter(standby, method);
     await standby.start();
     await writesOn(standby);
-    for (const method of ["retire", "writeEpoch"] as const) await restartAfter(holder, method);
+    for (const method of ["convertDataToSnapshot", "writeEpoch"] as const) await restartAfter(holder, method);
     await holder.start();
     await ledger.converge();
     expect(ledger.losses).toHaveLength(1);
@@ -390,7 +393,9 @@ test("the checks notice a guard that does not freeze, and a former holder that d
   });
   expect(await runWithoutFreeze.catch((error) => error.cause.message)).toContain("two writers");
   const runThatDiscardsData = run(automaticFailover, async ({ holder, standby, writesOn, ledger }) => {
-    spyOn(holder.pool, "retire").mockImplementation((volume) => holder.files.removeTree(holder.pool.dataPath(volume)));
+    spyOn(holder.pool, "convertDataToSnapshot").mockImplementation((volume) =>
+      holder.files.removeTree(holder.pool.dataPath(volume)),
+    );
     powerOff(holder);
     await writesOn(standby);
     await holder.start();

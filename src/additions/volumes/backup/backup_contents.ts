@@ -74,7 +74,7 @@ export function entriesOf(
 ): BackupEntry[] {
   if (manifest === undefined)
     return snapshots.map((snapshot) => ({
-      ...fromLabel(snapshot.label),
+      ...descriptionFromLabel(snapshot.label),
       item: resolveItemId(snapshot.label),
       state: isConsistent(snapshot) ? "good" : "flawed",
     }));
@@ -84,13 +84,20 @@ export function entriesOf(
       const { snapshot, gap } = item;
       const found = snapshot && snapshots.find(({ id }) => id.startsWith(snapshot.id));
       const state = found === undefined ? "failed" : gap === undefined && isConsistent(found) ? "good" : "flawed";
-      return { ...fromManifest(item), item: item.id, state };
+      return { ...descriptionFromManifest(item), item: item.id, state };
     });
 }
 
 type Description = Omit<BackupEntry, "item" | "state">;
 
-const fromManifest = ({ title, namespace, group, volume, claim, isEphemeral }: ManifestItem): Description => ({
+const descriptionFromManifest = ({
+  title,
+  namespace,
+  group,
+  volume,
+  claim,
+  isEphemeral,
+}: ManifestItem): Description => ({
   title,
   namespace,
   group,
@@ -99,7 +106,7 @@ const fromManifest = ({ title, namespace, group, volume, claim, isEphemeral }: M
   isEphemeral,
 });
 
-export function fromLabel(label: SnapshotLabel): Description {
+export function descriptionFromLabel(label: SnapshotLabel): Description {
   if (label.kind === "image") return { title: `image ${label.image}` };
   if (label.kind === "dump") return { title: `dump of pod ${label.pod}`, namespace: label.pod.split("/")[0] };
   const { group } = label;

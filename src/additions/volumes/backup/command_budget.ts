@@ -9,7 +9,7 @@ export const defaultCommandLimitMs = 8 * 3_600_000;
 
 interface RunningCommand {
   /** The command times out when the namespace's total used time reaches this value. */
-  readonly untilUsedMs: number;
+  readonly timeoutAtUsedMs: number;
   expire(): void;
 }
 
@@ -28,7 +28,7 @@ export class CommandBudget {
   /**
    * If the budget is used up, returns the reason as a phrase to append to "the command". Otherwise returns undefined.
    */
-  whySpent(): string | undefined {
+  whyExhausted(): string | undefined {
     return this.#usedMs < this.#limitMs ? undefined : `was not run, because ${this.#describeLimit()}`;
   }
 
@@ -41,8 +41,8 @@ export class CommandBudget {
     const reason = timesOutBeforeLimit
       ? `did not finish within ${timeoutMs / 1000}s: raise ${podAnnotations.timeout}`
       : `was stopped, because ${this.#describeLimit()}`;
-    const untilUsedMs = Math.min(this.#usedMs + timeoutMs, this.#limitMs);
-    const command = { untilUsedMs, expire: () => onTimeout(reason) };
+    const timeoutAtUsedMs = Math.min(this.#usedMs + timeoutMs, this.#limitMs);
+    const command = { timeoutAtUsedMs, expire: () => onTimeout(reason) };
     this.#command = command;
     this.#resume();
     return () => {
@@ -53,7 +53,7 @@ export class CommandBudget {
   }
 
   /** Awaits the promise without charging the budget. Use it for time that a command spends blocked by Wherry. */
-  async excluding(waiting: Promise<void>): Promise<void> {
+  async waitWithoutCharging(waiting: Promise<void>): Promise<void> {
     this.#pause();
     try {
       await waiting;
@@ -64,7 +64,7 @@ export class CommandBudget {
 
   #resume(): void {
     if (this.#command === undefined) return;
-    const timer = this.#clock.schedule(Math.max(0, this.#command.untilUsedMs - this.#usedMs), this.#command.expire);
+    const timer = this.#clock.schedule(Math.max(0, this.#command.timeoutAtUsedMs - this.#usedMs), this.#command.expire);
     this.#currentInterval = { sinceMs: this.#clock.monotonicMs(), timer };
   }
 

@@ -77,8 +77,8 @@ export class GroupBackup {
 
   /** Backs up the group, and returns a result for every member. */
   async save(): Promise<JobResult[]> {
-    const { slot, superseded } = this.#run;
-    await slot.acquire();
+    const { resticSlot, supersededSnapshotIds } = this.#run;
+    await resticSlot.acquire();
     for (const job of this.#group.members) await this.#addMember(job).catch((error: unknown) => this.#fail(job, error));
     try {
       if (this.#members.length > 0) await this.#capture();
@@ -92,8 +92,9 @@ export class GroupBackup {
     );
     // An unused snapshot that is tagged as consistent must be removed now. The others are removed after the backup.
     const wronglyTaggedIds = unusedSnapshotIds.filter((id) => this.#createdSnapshots.get(id) !== "inconsistent");
-    superseded.push(...unusedSnapshotIds.filter((id) => !wronglyTaggedIds.includes(id)));
-    if (wronglyTaggedIds.length > 0) await slot.acquire().then(() => discardSnapshots(this.#run, wronglyTaggedIds));
+    supersededSnapshotIds.push(...unusedSnapshotIds.filter((id) => !wronglyTaggedIds.includes(id)));
+    if (wronglyTaggedIds.length > 0)
+      await resticSlot.acquire().then(() => discardSnapshots(this.#run, wronglyTaggedIds));
     for (const { job, saved, problem, excludes = [] } of this.#members)
       this.#results.push({
         item: job.item,
@@ -227,7 +228,7 @@ export class GroupBackup {
   async #frozenPass(limitMs: number): Promise<Map<Member, BackupSummary>> {
     const { clock, freezer, pool } = this.#effects;
     // Acquire the node's restic slot before freezing, so that frozen pods never wait for another job.
-    await this.#run.slot.acquire();
+    await this.#run.resticSlot.acquire();
     const before = await this.#containers();
     const summaries = new Map<Member, BackupSummary>();
     const startedMs = clock.monotonicMs();
@@ -269,12 +270,12 @@ export class GroupBackup {
    * was cancelled, because they release locks.
    */
   async #withPreAndPostCommands<T>(pods: readonly PodSettings[], work: () => Promise<T>): Promise<T> {
-    const { slot, budget, postBudget, signal, problems } = this.#run;
+    const { resticSlot, budget, postBudget, signal, problems } = this.#run;
     const podsAwaitingPost: PodSettings[] = [];
     const runPreCommands = async () => {
       for (const pod of pods) {
         // A post command must not run if its pre command was never tried.
-        const budgetProblem = pod.commands.pre === undefined ? undefined : budget.whySpent();
+        const budgetProblem = pod.commands.pre === undefined ? undefined : budget.whyExhausted();
         if (budgetProblem === undefined) podsAwaitingPost.push(pod);
         if (pod.commands.pre !== undefined) await runCommand(this.#effects, pod, "pre", budget, signal);
       }
@@ -287,10 +288,10 @@ export class GroupBackup {
           });
     };
     try {
-      await slot.waitForCommand(runPreCommands());
+      await resticSlot.waitForCommand(runPreCommands());
       return await work();
     } finally {
-      await slot.waitForCommand(runPostCommands());
+      await resticSlot.waitForCommand(runPostCommands());
     }
   }
 
@@ -315,7 +316,7 @@ export class GroupBackup {
   }
 
   async #runResticPass(member: Member, consistency: Consistency, signal?: AbortSignal): Promise<BackupSummary> {
-    const { repository, parents, report, slot } = this.#run;
+    const { repository, parentSnapshotIds, report, resticSlot } = this.#run;
     const { pool, nodeName: node } = this.#effects;
     const { job, poolVolume, excludes = [] } = member;
     const subject = `${job.title}${consistency === "frozen" ? " (pods frozen)" : ""}`;
@@ -329,8 +330,8 @@ export class GroupBackup {
         onProgress: (progress) => report({ subject, ...progress }),
         ...(signal === undefined ? {} : { signal }),
       });
-    await slot.acquire();
-    const parentId = member.saved?.snapshotId ?? parents.get(subjectOf(label));
+    await resticSlot.acquire();
+    const parentId = member.saved?.snapshotId ?? parentSnapshotIds.get(subjectOf(label));
     const summary = await backUp(parentId).catch((error: unknown) => {
       // Retry without a parent snapshot if retention has removed the parent since this backup began.
       if (parentId === undefined || !describeError(error).includes(parentId.slice(0, 8))) throw error;

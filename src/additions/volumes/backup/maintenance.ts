@@ -8,17 +8,17 @@ import { describeError } from "../../../env/log.ts";
 import { nodeKind } from "../../../kinds/core/node.ts";
 import type { Destination } from "../../backup/destination.ts";
 import { manifestFileName } from "../../backup/names.ts";
-import { isManaged, type PruneResult, prune, type Retention } from "../../backup/prune.ts";
+import { isManaged, type PruneOptions, type PruneResult, prune } from "../../backup/prune.ts";
 import type { BackupState, KeptBackup } from "../../backup/schedule.ts";
 import { workloadsOf } from "../../inventory/workloads.ts";
 import type { VolumeCluster } from "../cluster.ts";
 import { readInventoryInput } from "../groups/read_inventory.ts";
 import { listSnapshots } from "../restore/operations.ts";
-import { fromLabel } from "./backup_contents.ts";
+import { descriptionFromLabel } from "./backup_contents.ts";
 import { hasRepository } from "./destination_history.ts";
 import { dropLastGood } from "./last_good.ts";
 import { type DataManifest, readManifest } from "./manifest.ts";
-import { maintenanceOperation, surveyOperation } from "./operations.ts";
+import { maintenanceOperation, preflightOperation } from "./operations.ts";
 import { findPassword } from "./password.ts";
 import { type Repository, repositoryName } from "./repository.ts";
 import type { Snapshot } from "./restic.ts";
@@ -35,19 +35,19 @@ const checkParts = 7;
  * skip its verification.
  */
 const checkIntervalMs = 20 * 3_600_000;
-const surveyTimeoutMs = 60_000;
+const preflightTimeoutMs = 60_000;
 
 export type CheckState = Pick<BackupState, "checked" | "checkedPart" | "checkProblem">;
 
-export interface Maintenance {
+export interface MaintenanceOptions {
   readonly destination: Destination;
   readonly target: Omit<Repository, "password">;
-  readonly retention: Omit<Retention, "needed">;
+  readonly retention: Omit<PruneOptions, "neededBackups">;
   /**
    * The verification state after the previous backup. Absent if the schedule saves no volumes and no verification has
    * failed.
    */
-  readonly before: CheckState | undefined;
+  readonly previousCheck: CheckState | undefined;
 }
 
 export interface MaintenanceResult {
@@ -69,25 +69,25 @@ interface OpenedRepository {
  */
 export async function maintainDestination(
   cluster: VolumeCluster,
-  maintenance: Maintenance,
+  maintenance: MaintenanceOptions,
   signal: AbortSignal,
 ): Promise<MaintenanceResult> {
-  const { destination, target, retention, before } = maintenance;
+  const { destination, target, retention, previousCheck } = maintenance;
   const problems: string[] = [];
   const recordProblem = (error: unknown) => void problems.push(describeError(error));
-  let check: CheckState = { ...before };
-  let [unadopted, kept] = [0, [] as KeptBackup[]];
+  let check: CheckState = { ...previousCheck };
+  let [unadoptedCount, kept] = [0, [] as KeptBackup[]];
   try {
     const password = await findPassword(cluster.client);
     const repositoryExists = password !== undefined && (await hasRepository(destination, repositoryName(password)));
     // Without a repository, clear the check state: the user has removed it and accepted the loss.
     if (!repositoryExists) check = {};
     const openedRepository = repositoryExists
-      ? await openRepository(cluster, { ...target, password }, retention.latest, signal).catch(recordProblem)
+      ? await openRepository(cluster, { ...target, password }, retention.latestBackup, signal).catch(recordProblem)
       : undefined;
     const shouldCheck =
-      openedRepository !== undefined && before !== undefined && isCheckDue(before, cluster.clock.now());
-    if (shouldCheck) check = await verifyNextPart(cluster, openedRepository, before, signal);
+      openedRepository !== undefined && previousCheck !== undefined && isCheckDue(previousCheck, cluster.clock.now());
+    if (shouldCheck) check = await verifyNextPart(cluster, openedRepository, previousCheck, signal);
     // Nothing is deleted from a repository that has failed its check.
     const intactRepository = check.checkProblem === undefined ? openedRepository : undefined;
     const listedDestination = await withFixedListing(destination);
@@ -96,17 +96,21 @@ export async function maintainDestination(
       { ...contents, snapshots: repositoryExists ? intactRepository?.snapshots : [] },
       retention,
     );
-    const pruned = await prune(listedDestination, { ...retention, needed: kept.map(({ backup }) => backup) }, signal);
-    unadopted = pruned.unadopted;
+    const pruned = await prune(
+      listedDestination,
+      { ...retention, neededBackups: kept.map(({ backup }) => backup) },
+      signal,
+    );
+    unadoptedCount = pruned.unadoptedCount;
     if (pruned.problem !== undefined) problems.push(pruned.problem);
     const remainingFiles = new Set((await destination.list()).map(({ name }) => name));
     // If the listing lacks the archive that was just written, it is unreliable, so expire nothing.
-    if (remainingFiles.has(retention.latest)) {
+    if (remainingFiles.has(retention.latestBackup)) {
       await dropLastGood(cluster.client, target.to, (backup) => !remainingFiles.has(backup));
       const isExpired = (backup: string) => !remainingFiles.has(backup) && isManaged(backup, retention);
       // `restic prune` rewrites data, so it runs only after the daily verification. For a schedule without
       // verification, it runs whenever a snapshot is forgotten.
-      const pruneMode = shouldCheck ? "always" : before === undefined ? "if-changed" : "never";
+      const pruneMode = shouldCheck ? "always" : previousCheck === undefined ? "if-changed" : "never";
       const { released = [] } = retention.schedule;
       if (intactRepository !== undefined)
         kept.push(
@@ -117,14 +121,14 @@ export async function maintainDestination(
     recordProblem(error);
   }
   const [problem] = problems;
-  return { check, kept, pruned: problem === undefined ? { unadopted } : { unadopted, problem } };
+  return { check, kept, pruned: problem === undefined ? { unadoptedCount } : { unadoptedCount, problem } };
 }
 
 /** Lists the snapshots through the first node that can open the repository, trying ready nodes first. */
 async function openRepository(
   { client, caller, clock }: VolumeCluster,
   repository: Repository,
-  latest: string,
+  latestBackup: string,
   signal: AbortSignal,
 ): Promise<OpenedRepository> {
   const { to } = repository;
@@ -135,13 +139,13 @@ async function openRepository(
   );
   const problems: string[] = [];
   for (const { name: node } of nodes.map(({ metadata }) => metadata)) {
-    const timeout = abortAfter(clock, surveyTimeoutMs);
+    const timeout = abortAfter(clock, preflightTimeoutMs);
     try {
       // Check that the node sees the latest archive. A different directory at the same path could hold an older
       // repository with the same name.
-      const file = to.startsWith("/") ? `${to}/${latest}` : undefined;
+      const file = to.startsWith("/") ? `${to}/${latestBackup}` : undefined;
       const limits = { signal: AbortSignal.any([signal, timeout.signal]) };
-      const { hasFile } = await caller.call(node, surveyOperation, { images: [], file }, limits);
+      const { hasFile } = await caller.call(node, preflightOperation, { images: [], file }, limits);
       if (file !== undefined && !hasFile) throw new Error(`it does not see ${file}`);
       return { node, repository, snapshots: await caller.call(node, listSnapshots, { repository }, { signal }) };
     } catch (error) {
@@ -182,7 +186,7 @@ async function readContents(
   { client }: VolumeCluster,
   destination: Destination,
   password: string | undefined,
-  retention: Retention,
+  retention: PruneOptions,
 ) {
   const files = (await destination.list()).map(({ name }) => name);
   const manifests = new Map<string, DataManifest>();
@@ -225,7 +229,7 @@ async function forgetExpiredSnapshots(
   }
   const keptLabels = snapshotsOfExpired.filter(({ id }) => !idsToForget.has(id)).map(({ label }) => label);
   return [...Map.groupBy(keptLabels, ({ backup }) => backup)].reverse().map(([backup, labels]) => {
-    const titles = labels.map((label) => `the ${fromLabel(label).title}`).join(" and ");
+    const titles = labels.map((label) => `the ${descriptionFromLabel(label).title}`).join(" and ");
     return { backup, reason: `it is the last backup of ${titles}. Its archive is gone, so only restic can restore it` };
   });
 }

@@ -12,31 +12,31 @@ import { imageNameProblem } from "../../../node/images/reference.ts";
 import { BackupError } from "../../backup/backup_error.ts";
 import type { OperationContext } from "../../rpc/operation.ts";
 import { CommandBudget } from "./command_budget.ts";
-import {
-  type EarlierProgress,
-  type EarlierRequest,
-  type EarlierResult,
-  earlierNames,
-  jobsOfEarlierRequest,
-} from "./earlier_release.ts";
 import { GroupBackup, type GroupEffects } from "./group_backup.ts";
+import {
+  jobsOfLegacyRequest,
+  type LegacyProgress,
+  type LegacyRequest,
+  type LegacyResult,
+  legacyNamesByItem,
+} from "./legacy_rpc.ts";
 import type { JobRun, NodeRun } from "./node_run.ts";
 import type {
   ForgetRequest,
   JobResult,
   LocalImage,
   MaintenanceRequest,
+  PreflightResult,
   SaveProgress,
   SaveRequest,
   SaveResult,
-  Survey,
 } from "./operations.ts";
+import { describeUnsharedDirectory } from "./preflight.ts";
 import type { Repository } from "./repository.ts";
 import { type Restic, ResticError, type ResticRepository } from "./restic.ts";
 import { Mutex, ResticSlot } from "./restic_queue.ts";
 import { expiredSnapshots } from "./retention.ts";
 import { saveDump, saveImage } from "./stream_backup.ts";
-import { describeUnshared } from "./survey.ts";
 import { formatTag, isConsistent, labelSnapshots, subjectOf, tagsOf } from "./tags.ts";
 
 export interface NodeBackupEffects extends GroupEffects {
@@ -65,10 +65,10 @@ export class NodeBackup {
    * Runs the pre-backup check on this node: whether restic works, which images must be saved, and whether `file`
    * exists.
    */
-  async survey(images: readonly string[], file: string | undefined): Promise<Survey> {
+  async preflight(images: readonly string[], file: string | undefined): Promise<PreflightResult> {
     const { disk } = this.#effects;
     const localImages: LocalImage[] = [];
-    const imageProblems: Survey["imageProblems"] = [];
+    const imageProblems: PreflightResult["imageProblems"] = [];
     for (const name of images)
       try {
         const image = await this.#imageToSave(name);
@@ -105,11 +105,11 @@ export class NodeBackup {
   ): Promise<SaveResult> {
     const { backup, repository: access } = request;
     const repository = this.#restic().open(access, signal);
-    const parents = await this.#resticLock.run(signal, () => this.#findParents(repository, request));
+    const parentSnapshotIds = await this.#resticLock.run(signal, () => this.#findParents(repository, request));
     report({ finished: [] });
     const run: NodeRun = {
-      ...{ repository, to: access.to, backup, signal, parents, report },
-      ...{ superseded: [], problems: [], tagsOf: tagsFor },
+      ...{ repository, to: access.to, backup, signal, parentSnapshotIds, report },
+      ...{ supersededSnapshotIds: [], problems: [], tagsOf: tagsFor },
     };
     const results: JobResult[] = [];
     await this.#saveAll(request, run, (finished) => {
@@ -117,15 +117,15 @@ export class NodeBackup {
       results.push(...finished);
       report({ finished });
     });
-    return { results, problems: run.problems, superseded: run.superseded };
+    return { results, problems: run.problems, superseded: run.supersededSnapshotIds };
   }
 
   /** Handles a backup request from a CLI or a leader that runs an older Wherry release. */
-  async saveForEarlierRelease(request: EarlierRequest, { signal, report }: OperationContext<EarlierProgress>) {
+  async saveLegacyRequest(request: LegacyRequest, { signal, report }: OperationContext<LegacyProgress>) {
     const { repository, backup } = request;
-    const jobs = jobsOfEarlierRequest(request, this.#effects.pods());
-    const names = earlierNames(jobs);
-    const convert = ({ item, ...result }: JobResult): EarlierResult[] => {
+    const jobs = jobsOfLegacyRequest(request, this.#effects.pods());
+    const names = legacyNamesByItem(jobs);
+    const convert = ({ item, ...result }: JobResult): LegacyResult[] => {
       const name = names.get(item);
       return name === undefined ? [] : [{ ...name, ...result }];
     };
@@ -175,7 +175,7 @@ export class NodeBackup {
     const { disk, nodeName } = this.#effects;
     // Check for the archive again, because the disk may have been unmounted since the pre-backup check.
     if (to.startsWith("/") && !(await disk.exists(`${to}/${backup}`)))
-      throw new BackupError(describeUnshared(nodeName, to));
+      throw new BackupError(describeUnsharedDirectory(nodeName, to));
     // Detect a missing repository from this command's error. A separate check would take half a second, because each
     // restic command derives the key again.
     const found = await repository.snapshots([formatTag]).catch(async (error: unknown) => {
@@ -207,7 +207,7 @@ export class NodeBackup {
       const becameSlow = Promise.withResolvers<void>();
       const runJob = async (job: (jobRun: JobRun) => Promise<JobResult[]>) => {
         const slot = new ResticSlot(locks, clock, run.signal, becameSlow.resolve);
-        onFinished(await job({ ...run, ...budgets, slot }).finally(() => slot.release()));
+        onFinished(await job({ ...run, ...budgets, resticSlot: slot }).finally(() => slot.release()));
       };
       const lock = this.#namespaceLocks.get(namespace) ?? new Mutex();
       this.#namespaceLocks.set(namespace, lock);
@@ -215,7 +215,7 @@ export class NodeBackup {
         for (const group of groups.filter((one) => one.namespace === namespace))
           await runJob(async (jobRun) => {
             // A command of another backup may hold the lock.
-            const unlock = await jobRun.slot.waitForCommand(lock.acquire(run.signal));
+            const unlock = await jobRun.resticSlot.waitForCommand(lock.acquire(run.signal));
             return new GroupBackup(effects, jobRun, group).save().finally(unlock);
           });
       };
@@ -228,7 +228,7 @@ export class NodeBackup {
       for (const image of images)
         onFinished([await this.#resticLock.run(run.signal, () => saveImage(effects, run, image))]);
     };
-    const options = { limitBytes, taken: new Set(dumps.map(({ pod }) => pod)) };
+    const options = { limitBytes, assignedPods: new Set(dumps.map(({ pod }) => pod)) };
     await awaitAll([
       saveImages(),
       ...namespaceRuns.map(async ({ namespace, runJob, savingGroups }) => {

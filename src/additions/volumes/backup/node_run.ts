@@ -3,7 +3,7 @@
  * restic.
  */
 import type { CommandBudget } from "./command_budget.ts";
-import type { Transfer } from "./operations.ts";
+import type { TransferReport } from "./operations.ts";
 import type { ResticRepository } from "./restic.ts";
 import type { ResticSlot } from "./restic_queue.ts";
 import type { SnapshotLabel } from "./tags.ts";
@@ -16,18 +16,18 @@ export interface NodeRun {
   readonly backup: string;
   readonly signal: AbortSignal;
   /** The ID of the restic parent snapshot for each volume, dump or image, keyed by `subjectOf`. */
-  readonly parents: ReadonlyMap<string, string>;
+  readonly parentSnapshotIds: ReadonlyMap<string, string>;
   /** The IDs of the snapshots to remove with `restic forget` after the backup has finished. */
-  readonly superseded: string[];
+  readonly supersededSnapshotIds: string[];
   /** Failures that do not belong to a specific volume, dump or image. */
   readonly problems: string[];
   tagsOf(label: SnapshotLabel): string[];
-  report(progress: Transfer): void;
+  report(progress: TransferReport): void;
 }
 
 /** The context of one job. */
 export interface JobRun extends NodeRun {
-  readonly slot: ResticSlot;
+  readonly resticSlot: ResticSlot;
   /** The time budget for the pods' pre-backup and dump commands. */
   readonly budget: CommandBudget;
   /**
@@ -40,6 +40,9 @@ export interface JobRun extends NodeRun {
  * Removes snapshots that are tagged as consistent but turned out not to be. They are removed immediately, because the
  * backup may be interrupted before its final cleanup.
  */
-export async function discardSnapshots({ repository, superseded }: NodeRun, ids: readonly string[]): Promise<void> {
-  await repository.forget(ids).catch(() => superseded.push(...ids));
+export async function discardSnapshots(
+  { repository, supersededSnapshotIds }: NodeRun,
+  ids: readonly string[],
+): Promise<void> {
+  await repository.forget(ids).catch(() => supersededSnapshotIds.push(...ids));
 }

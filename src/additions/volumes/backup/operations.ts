@@ -12,12 +12,12 @@ import { Consistency } from "./tags.ts";
 export const LocalImage = z.object({ image: z.string(), imageId: z.string() });
 export type LocalImage = z.infer<typeof LocalImage>;
 
-const SurveyRequest = z.object({
+const PreflightRequest = z.object({
   images: z.array(z.string()),
   /** A path that the node should check for existence. The result is `hasFile`. */
   file: z.string().optional(),
 });
-const Survey = z.object({
+const PreflightResult = z.object({
   /** Why the node cannot run restic. */
   resticProblem: z.string().optional(),
   /** The requested images that exist on the node but did not come from a registry. */
@@ -26,14 +26,14 @@ const Survey = z.object({
   imageProblems: z.array(z.object({ image: z.string(), problem: z.string(), isInvalidName: z.boolean() })).optional(),
   hasFile: z.boolean(),
 });
-export type Survey = z.infer<typeof Survey>;
+export type PreflightResult = z.infer<typeof PreflightResult>;
 
 /** Checks a node before the backup starts. */
-export const surveyOperation: Operation<z.infer<typeof SurveyRequest>, Survey> = {
+export const preflightOperation: Operation<z.infer<typeof PreflightRequest>, PreflightResult> = {
   name: "backup-survey",
   allowed: "admins",
-  request: SurveyRequest,
-  result: Survey,
+  request: PreflightRequest,
+  result: PreflightResult,
 };
 
 /** The item's ID and display name. */
@@ -122,17 +122,17 @@ const SaveResult = z.object({
 });
 export type SaveResult = z.infer<typeof SaveResult>;
 
-export const Transfer = z.object({
+export const TransferReport = z.object({
   /** What is being transferred, for example "volume shop/data". */
   subject: z.string(),
   doneBytes: z.number(),
   totalBytes: z.number().optional(),
   elapsedSeconds: z.number(),
 });
-export type Transfer = z.infer<typeof Transfer>;
+export type TransferReport = z.infer<typeof TransferReport>;
 
 /** A progress message. The first message has no results, and signals that the repository exists. */
-const SaveProgress = z.union([z.object({ finished: z.array(JobResult) }), Transfer]);
+const SaveProgress = z.union([z.object({ finished: z.array(JobResult) }), TransferReport]);
 export type SaveProgress = z.infer<typeof SaveProgress>;
 
 export const saveOperation: Operation<SaveRequest, SaveResult, SaveProgress> = {

@@ -20,7 +20,7 @@ export async function* commandOutput(
   signal?: AbortSignal,
 ): AsyncGenerator<Uint8Array> {
   const failure = (reason: string) => new BackupError(`the ${name} command of pod ${pod.name} ${reason}`);
-  const budgetProblem = budget.whySpent();
+  const budgetProblem = budget.whyExhausted();
   if (budgetProblem !== undefined) throw failure(budgetProblem);
   const container = (await runtime.list()).containers.find(
     (each) => each.pod.uid === pod.uid && each.name === pod.container && each.state === "running",

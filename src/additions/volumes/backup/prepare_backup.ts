@@ -18,13 +18,13 @@ import { readInventoryInput } from "../groups/read_inventory.ts";
 import { hasRepository, lastCheck } from "./destination_history.ts";
 import { ensurePassword, findPassword } from "./password.ts";
 import { type BackupSettings, plannedGap } from "./plan.ts";
+import { type CheckedNode, checkNode, checkSharedDirectory, type PreflightOptions } from "./preflight.ts";
 import { readItemStatuses } from "./record_status.ts";
 import type { VolumeBackupReport } from "./report.ts";
 import { type Repository, repositoryName } from "./repository.ts";
-import { checkSharedDirectory, type SurveyedNode, type SurveyOptions, surveyNode } from "./survey.ts";
 import { type BackupPlan, type BackupProgress, VolumeBackup } from "./volume_backup.ts";
 
-export interface VolumeBackupOptions extends SurveyOptions {
+export interface VolumeBackupOptions extends PreflightOptions {
   readonly target: Omit<Repository, "password">;
   readonly encryption: Encryption;
   readonly settings: BackupSettings;
@@ -55,25 +55,28 @@ export async function prepareVolumeBackup(options: VolumeBackupOptions): Promise
   const toSave = (items: readonly Item[]) => items.filter((item) => plannedGap(item, settings) === undefined);
   const records = await client.listAll(configMapKind, { labelSelector: recordLabel });
   const images = [...new Set([...imagesInUse(input), ...records.items.flatMap(builtImagesOfReleases)])];
-  const nodes = await surveyNodes(options, toSave(takeInventory(input)), images);
+  const nodes = await checkNodes(options, toSave(takeInventory(input)), images);
   const items = takeInventory({ ...input, localImages: localImagesOf(nodes, images, statuses) });
-  const obstacles = new Map(nodes.flatMap(({ name, obstacle }) => (obstacle ? [[name, obstacle]] : [])));
-  const canSave = toSave(items).some(({ node = "" }) => !obstacles.has(node));
+  const nodeProblems = new Map(nodes.flatMap(({ name, nodeProblem }) => (nodeProblem ? [[name, nodeProblem]] : [])));
+  const canSave = toSave(items).some(({ node = "" }) => !nodeProblems.has(node));
   const password = canSave ? await ensurePassword(client, random) : await findPassword(client);
   // If the destination has data from earlier backups, write a manifest even if nothing can be saved, to record what is
   // missing.
   const hasVolumeData =
     password !== undefined && (canSave || (await hasRepository(destination, repositoryName(password))));
-  const isSetUp = nodes.length === 0 || nodes.some(({ obstacle }) => obstacle?.needsSetup !== true);
-  const imageFaults = nodes.flatMap(({ name, found }) => (found?.imageProblems ?? []).map((one) => ({ ...one, name })));
-  const hasAllImages = nodes.every(({ found, imageProblem }) => found && !imageProblem) && imageFaults.length === 0;
+  const isSetUp = nodes.length === 0 || nodes.some(({ nodeProblem }) => nodeProblem?.needsSetup !== true);
+  const imageFaults = nodes.flatMap(({ name, response }) =>
+    (response?.imageProblems ?? []).map((one) => ({ ...one, name })),
+  );
+  const hasAllImages =
+    nodes.every(({ response, imageProblem }) => response && !imageProblem) && imageFaults.length === 0;
   const currentItemIds = new Set(items.map(({ id }) => id));
   const { checkProblem } = await lastCheck(client, options.target.to);
   const plan: BackupPlan = {
-    ...{ items, statuses, obstacles, isSetUp },
+    ...{ items, statuses, nodeProblems, isSetUp },
     password: hasVolumeData ? password : undefined,
     clusterUid: input.namespaces?.find(({ metadata }) => metadata.name === "kube-system")?.metadata.uid ?? "",
-    goneItems: Object.keys(statuses).filter(
+    deletedItemIds: Object.keys(statuses).filter(
       (id) => !currentItemIds.has(id) && (hasAllImages || !id.startsWith("image/")),
     ),
     problems: [
@@ -119,24 +122,30 @@ function imagesInUse({
   return [...new Set(containers.flatMap(({ image }) => image ?? []))];
 }
 
-async function surveyNodes(options: VolumeBackupOptions, items: readonly Item[], images: string[]) {
+async function checkNodes(options: VolumeBackupOptions, items: readonly Item[], images: string[]) {
   const all = images.length === 0 ? [] : (await options.client.listAll(nodeKind)).items;
   const nodesWithItems = new Set(items.flatMap(({ node }) => node ?? []));
   const names = new Set([...all.map(({ metadata }) => metadata.name), ...nodesWithItems]);
-  const nodes = await Promise.all([...names].map((name) => surveyNode(options, name, images)));
+  const nodes = await Promise.all([...names].map((name) => checkNode(options, name, images)));
   const writers = nodes
-    .filter(({ name, found, obstacle }) => !obstacle && (nodesWithItems.has(name) || found?.localImages.length))
+    .filter(
+      ({ name, response, nodeProblem }) => !nodeProblem && (nodesWithItems.has(name) || response?.localImages.length),
+    )
     .map(({ name }) => name);
-  const sharingObstacles = await checkSharedDirectory(options, writers, options.target.to);
-  return nodes.map((node): SurveyedNode => ({ ...node, obstacle: node.obstacle ?? sharingObstacles.get(node.name) }));
+  const sharingProblems = await checkSharedDirectory(options, writers, options.target.to);
+  return nodes.map(
+    (node): CheckedNode => ({ ...node, nodeProblem: node.nodeProblem ?? sharingProblems.get(node.name) }),
+  );
 }
 
-function localImagesOf(nodes: readonly SurveyedNode[], inUse: readonly string[], statuses: ItemStatuses) {
+function localImagesOf(nodes: readonly CheckedNode[], inUse: readonly string[], statuses: ItemStatuses) {
   // Sort the nodes that can run restic first, so that one of them saves an image that several nodes have.
   const localImages: LocalImageOnNode[] = nodes
-    .toSorted((a, b) => Number(a.obstacle !== undefined) - Number(b.obstacle !== undefined))
-    .flatMap(({ name: node, found }) => (found?.localImages ?? []).map((image) => ({ ...image, node })));
-  const unreachableNode = nodes.find(({ found, obstacle }) => found === undefined && obstacle?.needsSetup === false);
+    .toSorted((a, b) => Number(a.nodeProblem !== undefined) - Number(b.nodeProblem !== undefined))
+    .flatMap(({ name: node, response }) => (response?.localImages ?? []).map((image) => ({ ...image, node })));
+  const unreachableNode = nodes.find(
+    ({ response, nodeProblem }) => response === undefined && nodeProblem?.needsSetup === false,
+  );
   if (unreachableNode === undefined) return localImages;
   // A node is down. If an image was backed up before and no other node has it, attribute it to that node, so that its
   // backup is reported as failed.

@@ -4,7 +4,7 @@ import { formatBytes } from "../../../lib/byte_size.ts";
 import { humanDuration } from "../../../lib/duration.ts";
 import { isSystemPath } from "../../wherry_api/storage/host_paths.ts";
 import type { ManifestItem } from "./manifest.ts";
-import type { Transfer } from "./operations.ts";
+import type { TransferReport } from "./operations.ts";
 import { hasFailed, manifestItemOf, type Outcome } from "./outcome.ts";
 
 export interface VolumeBackupReport {
@@ -29,7 +29,7 @@ export function verdictOf({ items, problems }: VolumeBackupReport): Verdict {
 }
 
 /** Formats progress, such as "volume shop/data: 120 MB of 1.2 GB, 40 MB/s, 27s left". */
-export function describeProgress(progress: Transfer): string {
+export function describeProgress(progress: TransferReport): string {
   const { subject, doneBytes, totalBytes, elapsedSeconds } = progress;
   const parts = [`${formatBytes(doneBytes)}${totalBytes ? ` of ${formatBytes(totalBytes)}` : ""}`];
   const rate = elapsedSeconds > 0 ? doneBytes / elapsedSeconds : 0;

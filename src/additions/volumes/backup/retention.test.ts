@@ -54,11 +54,14 @@ class SimulatedDestination {
     this.files.push(latest);
     if (format !== "objects-only") this.#saveItems(latest, outcomes, format);
     const schedule = { ...retentionFields(this.policy), released: this.released };
-    const retention = { schedule, owner, incarnation: "1", latest };
+    const retention = { schedule, owner, storeClusterId: "1", latestBackup: latest };
     const { files, manifests, imagesInUse } = this;
     const snapshots = isUnlisted ? undefined : this.snapshots;
     this.kept = backupsKeptBeyondPolicy({ files, manifests, imagesInUse, snapshots }, retention);
-    const { remove } = planPrune(files, { ...retention, needed: this.kept.map(({ backup }) => backup) });
+    const { backupsToRemove: remove } = planPrune(files, {
+      ...retention,
+      neededBackups: this.kept.map(({ backup }) => backup),
+    });
     this.files = files.filter((name) => !remove.includes(archiveOfCompanionFile(name) ?? name));
     for (const name of remove) manifests.delete(name);
     const backups = [...new Set(this.snapshots.map(({ id }) => id.slice(0, id.indexOf("/"))))];

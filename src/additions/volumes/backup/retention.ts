@@ -7,7 +7,7 @@
 
 import { normalizedTag } from "../../../node/images/exchange.ts";
 import { keyFileName, manifestFileName } from "../../backup/names.ts";
-import { isManaged, type Retention } from "../../backup/prune.ts";
+import { isManaged, type PruneOptions } from "../../backup/prune.ts";
 import { policyOf, type RetentionPolicy, retainedBackups } from "../../backup/retention.ts";
 import type { KeptBackup } from "../../backup/schedule.ts";
 import { type DataCopy, whyKeep } from "../../inventory/gate.ts";
@@ -29,7 +29,7 @@ export interface DestinationContents {
 interface Backup {
   readonly name: string;
   /** Higher for a newer backup. */
-  readonly rank: number;
+  readonly recency: number;
   readonly hasKeyFile: boolean;
   readonly hasManifest: boolean;
   readonly entries: readonly BackupEntry[];
@@ -65,9 +65,9 @@ const keyFunctions: readonly ((entry: BackupEntry) => string)[] = [
  */
 export function backupsKeptBeyondPolicy(
   contents: DestinationContents,
-  retention: Omit<Retention, "needed">,
+  retention: Omit<PruneOptions, "neededBackups">,
 ): KeptBackup[] {
-  const { schedule, latest } = retention;
+  const { schedule, latestBackup: latest } = retention;
   const policy = policyOf(schedule);
   const olderNames = contents.files.filter((name) => name !== latest && isManaged(name, retention));
   const names = [latest, ...olderNames.sort().reverse()];
@@ -143,7 +143,7 @@ function readBackups(names: readonly string[], contents: DestinationContents): B
         .flatMap((entry) => keyFunctions.map((keyOf) => [keyOf(entry), entry] as const)),
     );
     const hasKeyFile = files.has(keyFileName(name));
-    return { name, rank: -index, hasKeyFile, hasManifest: manifest !== undefined, entries, byKey };
+    return { name, recency: -index, hasKeyFile, hasManifest: manifest !== undefined, entries, byKey };
   });
 }
 
@@ -236,7 +236,7 @@ type Copy = DataCopy & { readonly backup: Backup };
 function copiesOf(series: Series, backups: readonly Backup[]): Copy[] {
   return backups.flatMap((backup) => {
     const state = stateIn(backup, series);
-    return state === "good" || state === "flawed" ? [{ backup, timeMs: backup.rank, isGood: state === "good" }] : [];
+    return state === "good" || state === "flawed" ? [{ backup, timeMs: backup.recency, isGood: state === "good" }] : [];
   });
 }
 
@@ -246,7 +246,7 @@ function copiesOf(series: Series, backups: readonly Backup[]): Copy[] {
  */
 function isNeeded(target: Copy, remaining: readonly Copy[], isReleased: boolean): boolean {
   const usable = remaining.filter(({ backup }) => backup.hasKeyFile || !target.backup.hasKeyFile);
-  return whyKeep({ target, remaining: usable, isReleased }) !== undefined;
+  return whyKeep({ target, remainingCopies: usable, isReleased }) !== undefined;
 }
 
 function lastBackupReason(series: Series, backups: readonly Backup[]): string {
@@ -277,7 +277,7 @@ export function expiredSnapshots(
   const identify = createItemIdResolver(labelled);
   const subjectOf = ({ label }: LabelledSnapshot) => (label.kind === "volume" ? label.volume : identify(label));
   return [...Map.groupBy(labelled, subjectOf).values()].flatMap((series) => {
-    const copies = series.map((snapshot, rank) => ({ snapshot, timeMs: rank, isGood: isConsistent(snapshot) }));
+    const copies = series.map((snapshot, recency) => ({ snapshot, timeMs: recency, isGood: isConsistent(snapshot) }));
     const isExpired = ({ snapshot }: { snapshot: LabelledSnapshot }) => expired.includes(snapshot.label.backup);
     const remaining: DataCopy[] = copies.filter((copy) => !isExpired(copy));
     // Check good snapshots first, because keeping one makes every flawed snapshot redundant.
@@ -285,7 +285,7 @@ export function expiredSnapshots(
     return targets.flatMap((target) => {
       const { id, label } = target.snapshot;
       const isReleased = label.kind === "image" || released.includes(label.backup);
-      if (whyKeep({ target, remaining, isReleased }) === undefined) return [id];
+      if (whyKeep({ target, remainingCopies: remaining, isReleased }) === undefined) return [id];
       remaining.push(target);
       return [];
     });

@@ -43,30 +43,30 @@ export async function saveImage({ nodeName: node, runtime }: StreamEffects, run:
 export interface DumpOptions {
   readonly limitBytes: number | undefined;
   /** The pods that are already assigned to a dump job. If `saveDump` picks a replacement pod, it adds that pod. */
-  readonly taken: Set<string>;
+  readonly assignedPods: Set<string>;
 }
 
 export async function saveDump(effects: StreamEffects, run: JobRun, job: DumpJob, options: DumpOptions) {
-  const { slot, budget, backup } = run;
+  const { resticSlot, budget, backup } = run;
   const { item } = job;
   const stop = abortedWith(run.signal);
   try {
-    await slot.acquire();
-    const pod = podSettings(findPod(effects.pods(), job, options.taken));
+    await resticSlot.acquire();
+    const pod = podSettings(findPod(effects.pods(), job, options.assignedPods));
     const rawOutput = commandOutput(effects, pod, "dump", budget, stop.signal);
     const output = withSizeLimit(rawOutput, pod.name, options.limitBytes ?? defaultDumpLimitBytes);
-    const head = await slot.waitForCommand(readHead(output));
+    const head = await resticSlot.waitForCommand(readHead(output));
     if (head.length === 0)
       throw new BackupError(
         `the dump command of pod ${pod.name} printed nothing: make it write the dump to standard output, and check every command of a pipeline`,
       );
-    await budget.excluding(slot.acquire());
+    await budget.waitWithoutCharging(resticSlot.acquire());
     const content = (async function* () {
       yield head;
       yield* output;
     })();
     const label = { kind: "dump", backup, node: effects.nodeName, item, pod: pod.name } as const;
-    return await slot.waitForStream(saveStream(run, job, label, content));
+    return await resticSlot.waitForStream(saveStream(run, job, label, content));
   } catch (error) {
     return { item, problem: describeError(error) };
   } finally {

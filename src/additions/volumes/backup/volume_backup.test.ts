@@ -23,15 +23,15 @@ import { FakeNodes } from "../../rpc/nodes.test_support.ts";
 import { composeProjectLabel, composeServiceLabel } from "../../wherry_api/storage/image_volumes.ts";
 import { backupStatusOf } from "../../wherry_api/storage/volume_backup.ts";
 import { listSnapshots } from "../restore/operations.ts";
-import { earlierBackupOperation } from "./earlier_release.ts";
+import { legacyBackupOperation } from "./legacy_rpc.ts";
 import { readManifest } from "./manifest.ts";
 import { NodeBackup, type NodeBackupEffects } from "./node_backup.ts";
 import {
   backupNamesOperation,
   forgetOperation,
   maintenanceOperation,
+  preflightOperation,
   saveOperation,
-  surveyOperation,
 } from "./operations.ts";
 import { findPassword } from "./password.ts";
 import type { BackupSettings } from "./plan.ts";
@@ -161,8 +161,8 @@ class TestCluster {
       },
     });
     const handlers = this.nodes.node(nodeName);
-    handlers.handle(surveyOperation, ({ images, file }) => node.survey(images, file));
-    handlers.handle(earlierBackupOperation, (request, context) => node.saveForEarlierRelease(request, context));
+    handlers.handle(preflightOperation, ({ images, file }) => node.preflight(images, file));
+    handlers.handle(legacyBackupOperation, (request, context) => node.saveLegacyRequest(request, context));
     handlers.handle(listSnapshots, async () => this.snapshots);
     if (!isOlderRelease) handlers.handle(saveOperation, (request, context) => node.save(request, context));
     if (!isOlderRelease) handlers.handle(forgetOperation, (request) => node.forget(request, signal));

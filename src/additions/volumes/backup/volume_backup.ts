@@ -14,7 +14,7 @@ import { takeInventory } from "../../inventory/inventory.ts";
 import type { Item } from "../../inventory/item.ts";
 import type { VolumeCluster } from "../cluster.ts";
 import { readInventoryInput } from "../groups/read_inventory.ts";
-import { saveOnEarlierNode } from "./earlier_release.ts";
+import { saveOnLegacyNode } from "./legacy_rpc.ts";
 import { writeManifest } from "./manifest.ts";
 import {
   forgetOperation,
@@ -22,7 +22,7 @@ import {
   type SaveRequest,
   type SaveResult,
   saveOperation,
-  type Transfer,
+  type TransferReport,
 } from "./operations.ts";
 import {
   hasFailed,
@@ -33,21 +33,21 @@ import {
   unsavedOutcome,
 } from "./outcome.ts";
 import { type BackupSettings, jobsOf, plannedGap } from "./plan.ts";
+import type { NodeProblem } from "./preflight.ts";
 import { type Attempt, dropItemStatuses, recordOutcomes } from "./record_status.ts";
 import type { VolumeBackupReport } from "./report.ts";
 import { type Repository, writeKeyFile } from "./repository.ts";
-import type { Obstacle } from "./survey.ts";
 
 /** A progress event. An item is reported as `finished` once the results of its whole group are known. */
-export type BackupProgress = Transfer | { readonly finished: Outcome };
+export type BackupProgress = TransferReport | { readonly finished: Outcome };
 
 export interface BackupPlan {
   readonly items: readonly Item[];
   readonly statuses: ItemStatuses;
   /** The IDs in `statuses` whose items no longer exist. */
-  readonly goneItems: readonly string[];
+  readonly deletedItemIds: readonly string[];
   /** For each node that cannot run the backup, the reason. */
-  readonly obstacles: ReadonlyMap<string, Obstacle>;
+  readonly nodeProblems: ReadonlyMap<string, NodeProblem>;
   /** Whether at least one node has both restic and access to the destination. */
   readonly isSetUp: boolean;
   /** The restic password. Undefined if the backup has no volume data. */
@@ -72,7 +72,7 @@ export class VolumeBackup {
   readonly #attempt: Attempt;
   readonly #groups: ReadonlyMap<string, readonly Item[]>;
   /** The outcome of each item by ID, before a failure is propagated to the rest of its group. */
-  readonly #reported = new Map<string, Outcome>();
+  readonly #reportedOutcomes = new Map<string, Outcome>();
   readonly #outcomes: Outcome[] = [];
   readonly #problems: string[];
   readonly #warnings: string[];
@@ -93,7 +93,7 @@ export class VolumeBackup {
 
   async run(): Promise<VolumeBackupReport> {
     const { client, target, destination, signal } = this.#options;
-    const { password, clusterUid, goneItems } = this.#plan;
+    const { password, clusterUid, deletedItemIds } = this.#plan;
     const { backup, time: created } = this.#attempt;
     const itemsByNode = Map.groupBy(
       this.#plan.items.filter((item) => !this.#recordIfSkipped(item)),
@@ -111,7 +111,7 @@ export class VolumeBackup {
       );
       await this.#forgetSuperseded(repository);
     }
-    await dropItemStatuses(client, goneItems).catch(this.#failureRecorder("record the results"));
+    await dropItemStatuses(client, deletedItemIds).catch(this.#failureRecorder("record the results"));
     return { items, problems: this.#problems, warnings: this.#warnings };
   }
 
@@ -120,17 +120,17 @@ export class VolumeBackup {
    * false if a node still has to save the item.
    */
   #recordIfSkipped(item: Item): boolean {
-    const { obstacles, isSetUp } = this.#plan;
+    const { nodeProblems, isSetUp } = this.#plan;
     const gap = plannedGap(item, this.#options.settings);
-    const obstacle = obstacles.get(item.node ?? "");
+    const nodeProblem = nodeProblems.get(item.node ?? "");
     if (gap !== undefined)
       this.#recordOutcome({ ...unsavedOutcome(item, gap), needsSetup: !isSetUp && item.volume === undefined });
-    else if (obstacle !== undefined)
+    else if (nodeProblem !== undefined)
       this.#recordOutcome({
-        ...unsavedOutcome(item, { cause: "failed", reason: obstacle.problem }),
-        needsSetup: obstacle.needsSetup,
+        ...unsavedOutcome(item, { cause: "failed", reason: nodeProblem.problem }),
+        needsSetup: nodeProblem.needsSetup,
       });
-    return gap !== undefined || obstacle !== undefined;
+    return gap !== undefined || nodeProblem !== undefined;
   }
 
   async #saveOnNodes(repository: Repository, itemsByNode: ReadonlyMap<string, readonly Item[]>): Promise<void> {
@@ -159,7 +159,7 @@ export class VolumeBackup {
     const supportsSaveOperation = await Promise.all(running);
     // Run nodes with an older Wherry release one at a time, because they sometimes lock the whole repository.
     for (const { node, items, request } of requests.filter((_, index) => !supportsSaveOperation[index]))
-      await this.#saveOnEarlierNode(node, items, request);
+      await this.#saveOnLegacyNode(node, items, request);
   }
 
   /** Runs the node's jobs. Returns whether the node supports this RPC, which older releases do not. Never throws. */
@@ -182,11 +182,11 @@ export class VolumeBackup {
     return true;
   }
 
-  async #saveOnEarlierNode(node: string, items: readonly Item[], request: SaveRequest): Promise<void> {
+  async #saveOnLegacyNode(node: string, items: readonly Item[], request: SaveRequest): Promise<void> {
     const { caller, signal, onProgress = () => {} } = this.#options;
     if (request.commandLimitMs !== undefined || request.dumpLimitBytes !== undefined)
       this.#warnings.push(`node ${node} runs an earlier release, which ignores --command-limit and --dump-limit`);
-    this.#finishNode(node, items, await saveOnEarlierNode(caller, node, request, { signal, onProgress }));
+    this.#finishNode(node, items, await saveOnLegacyNode(caller, node, request, { signal, onProgress }));
   }
 
   #finishNode(node: string, items: readonly Item[], { results, problems, superseded }: SaveResult): void {
@@ -211,9 +211,9 @@ export class VolumeBackup {
   /** Records an item's outcome, unless it has one already. Finishes the group once all members have one. */
   #recordOutcome(outcome: Outcome): void {
     const { id, group } = outcome.item;
-    if (this.#reported.has(id)) return;
-    this.#reported.set(id, outcome);
-    const members = (this.#groups.get(group) ?? []).map((item) => this.#reported.get(item.id));
+    if (this.#reportedOutcomes.has(id)) return;
+    this.#reportedOutcomes.set(id, outcome);
+    const members = (this.#groups.get(group) ?? []).map((item) => this.#reportedOutcomes.get(item.id));
     if (members.every((member) => member !== undefined))
       this.#finishGroupQueue = this.#finishGroupQueue.then(() => this.#finishGroup(members));
   }

@@ -73,7 +73,7 @@ export class Fence {
   /** The pods that have been logged as frozen. */
   readonly #loggedAsFrozen = new Set<string>();
   /** The last reason that was reported for not arming each volume. */
-  readonly #reportedObstacles = new Map<string, string>();
+  readonly #reportedReasonsNotArmed = new Map<string, string>();
   readonly #stoppingSandboxIds = new Set<string>();
   #mayRenew: (volumeName: string) => boolean = () => true;
   #mayArm: (volumeName: string) => boolean = () => true;
@@ -88,7 +88,7 @@ export class Fence {
 
   /** Takes over the orders that a previous Wherry process gave the guard. Call it before the kubelet starts. */
   async recover(): Promise<void> {
-    const orders = await this.#options.guard.inherited();
+    const orders = await this.#options.guard.readInheritedOrders();
     if (orders === undefined) return;
     this.#orders = new Map(orders.map((order) => [order.podUid, order]));
     for (const { podUid, epochs: text, until } of orders) {
@@ -218,15 +218,15 @@ export class Fence {
     if (this.#isIdle()) return;
     const { pods } = this.#options;
     // Leases are renewed even if Docker does not respond, but no volume is armed until its pods are known.
-    await this.#withTimeout(pods.survey()).catch(() => undefined);
+    await this.#withTimeout(pods.discoverExisting()).catch(() => undefined);
     const names = new Set([...this.#heldInCache, ...this.#leases.keys(), ...pods.volumeNames()]);
     const heldVolumes = (await Promise.all([...names].map((name) => this.#renewLease(name)))).filter(
       (one) => one !== undefined,
     );
     const toArm = heldVolumes.filter((one) => this.#shouldArm(one)).map(({ volume }) => volume.metadata.name);
-    await this.#instructGuard(toArm);
+    await this.#sendOrdersToGuard(toArm);
     const armResults = await Promise.all(heldVolumes.map((one) => this.#recordArmed(one, toArm)));
-    if (armResults.includes("disarmed")) await this.#instructGuard([]);
+    if (armResults.includes("disarmed")) await this.#sendOrdersToGuard([]);
     this.#killSuperseded();
     const volumesInUse = pods.volumeNames();
     for (const name of names) {
@@ -234,7 +234,7 @@ export class Fence {
       const isLeaseObsolete = epoch === "lost" || (epoch === undefined && !mayBeArmed);
       if (!isLeaseObsolete || volumesInUse.has(name)) continue;
       this.#leases.delete(name);
-      this.#reportedObstacles.delete(name);
+      this.#reportedReasonsNotArmed.delete(name);
     }
   }
 
@@ -261,12 +261,12 @@ export class Fence {
   #shouldArm({ volume, record }: HeldVolume): boolean {
     const { pods, clock } = this.#options;
     if (this.#isStopping || !canFailOver(record)) return false;
-    if (!record.armed && !(pods.isSurveyed && this.#mayArm(volume.metadata.name))) return false;
+    if (!record.armed && !(pods.hasDiscoveredExisting && this.#mayArm(volume.metadata.name))) return false;
     if (clock.monotonicMs() < (this.#guardFailure?.retryAtMs ?? 0)) return false;
     return pods.findUnfreezablePod(volume.metadata.name) === undefined;
   }
 
-  async #instructGuard(toArm: readonly string[]): Promise<void> {
+  async #sendOrdersToGuard(toArm: readonly string[]): Promise<void> {
     const { guard, pods, clock, log } = this.#options;
     const armed = [...this.#leases].filter(([, { mayBeArmed }]) => mayBeArmed).map(([name]) => name);
     const guarded = new Set([...armed, ...toArm]);
@@ -302,7 +302,7 @@ export class Fence {
     const { volume, record } = held;
     const { name } = volume.metadata;
     const armed = toArm.includes(name) && this.#guardFailure === undefined;
-    this.#reportObstacle(held, armed);
+    this.#reportWhyNotArmed(held, armed);
     const lease = this.#leases.get(name) ?? noLease;
     const newRecord = withArmed(record, nodeName, armed);
     if (newRecord === undefined || (armed ? record.armed : !lease.mayBeArmed)) return undefined;
@@ -319,15 +319,15 @@ export class Fence {
     return armed ? undefined : "disarmed";
   }
 
-  #reportObstacle({ volume, record }: HeldVolume, isArmed: boolean): void {
+  #reportWhyNotArmed({ volume, record }: HeldVolume, isArmed: boolean): void {
     const { pods, events, nodeName } = this.#options;
     const { name } = volume.metadata;
-    if (isArmed) this.#reportedObstacles.delete(name);
+    if (isArmed) this.#reportedReasonsNotArmed.delete(name);
     if (isArmed || !canFailOver(record)) return;
     const uid = pods.findUnfreezablePod(name);
     const cause = uid === undefined ? this.#guardFailure?.message : `the cgroup of pod ${uid} has no freezer`;
-    if (cause === undefined || cause === this.#reportedObstacles.get(name)) return;
-    this.#reportedObstacles.set(name, cause);
+    if (cause === undefined || cause === this.#reportedReasonsNotArmed.get(name)) return;
+    this.#reportedReasonsNotArmed.set(name, cause);
     events.report(volume, "Warning", "FailoverNotArmed", `Automatic failover is off on node ${nodeName}: ${cause}`);
   }
 

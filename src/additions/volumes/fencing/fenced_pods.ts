@@ -23,26 +23,26 @@ export class FencedPods {
   readonly #runtime: Pick<ContainerRuntime, "list">;
   readonly #guard: Pick<Guard, "canFreeze">;
   readonly #pods = new Map<string, FencedPod>();
-  #survey: Promise<void> | undefined;
-  #isSurveyed = false;
+  #discovery: Promise<void> | undefined;
+  #hasDiscoveredExisting = false;
 
   constructor(runtime: Pick<ContainerRuntime, "list">, guard: Pick<Guard, "canFreeze">) {
     this.#runtime = runtime;
     this.#guard = guard;
   }
 
-  /** Whether `survey` has found the pods that a previous Wherry process started. */
-  get isSurveyed(): boolean {
-    return this.#isSurveyed;
+  /** Whether `discoverExisting` has found the pods that a previous Wherry process started. */
+  get hasDiscoveredExisting(): boolean {
+    return this.#hasDiscoveredExisting;
   }
 
   /** Finds the pods that a previous Wherry process started. After one success, further calls do nothing. */
-  survey(): Promise<void> {
-    this.#survey ??= this.#findExisting().catch((error: unknown) => {
-      this.#survey = undefined;
+  discoverExisting(): Promise<void> {
+    this.#discovery ??= this.#findExisting().catch((error: unknown) => {
+      this.#discovery = undefined;
       throw error;
     });
-    return this.#survey;
+    return this.#discovery;
   }
 
   async #findExisting(): Promise<void> {
@@ -56,7 +56,7 @@ export class FencedPods {
       await this.checkFreezer(pod.uid);
     }
     for (const [uid, { sandboxIds }] of this.#pods) if (sandboxIds.size === 0) this.#pods.delete(uid);
-    this.#isSurveyed = true;
+    this.#hasDiscoveredExisting = true;
   }
 
   /** Returns the tracked pod, adding it if necessary. */

@@ -38,7 +38,7 @@ export function fencedRuntime(runtime: ContainerRuntime, options: FencedRuntimeO
       // if it should have been fenced.
       const volumeNames = await fencedVolumesOf(config.pod).catch(() => []);
       if (volumeNames.length === 0) return runtime.createPodSandbox(config);
-      await fencedPods.survey();
+      await fencedPods.discoverExisting();
       const epochs = await fence.acquire(volumeNames);
       const labels = { ...config.labels, [epochsLabel]: formatEpochs(epochs) };
       // Always pass limits, even empty ones, so that the pod gets a parent cgroup that the guard can freeze.
@@ -49,7 +49,7 @@ export function fencedRuntime(runtime: ContainerRuntime, options: FencedRuntimeO
     async createContainer(sandboxId, config) {
       const isFenced = fencedPods.get(config.pod.uid) !== undefined || (await fencedVolumesOf(config.pod)).length > 0;
       if (!isFenced) return runtime.createContainer(sandboxId, config);
-      await fencedPods.survey();
+      await fencedPods.discoverExisting();
       if (!fencedPods.get(config.pod.uid)?.sandboxIds.has(sandboxId)) {
         await runtime.stopPodSandbox(sandboxId);
         throw new RuntimeError("Unavailable", "Cannot use a sandbox that is not fenced; it is created again");

@@ -25,7 +25,7 @@ export interface Guard {
    * Returns the orders that a previous Wherry process left since the last boot, or undefined if that process released
    * the guard.
    */
-  inherited(): Promise<readonly GuardOrder[] | undefined>;
+  readInheritedOrders(): Promise<readonly GuardOrder[] | undefined>;
   /** Whether the pod has a parent cgroup that the guard can freeze. Its sandbox must have started. */
   canFreeze(podUid: string): Promise<boolean>;
   /**

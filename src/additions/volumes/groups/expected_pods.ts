@@ -20,7 +20,7 @@ export interface ClusterObjects extends WorkloadObjects {
 
 export interface ExpectedPod extends Workload {
   /** The claims that move with the pod. */
-  readonly moving: readonly string[];
+  readonly movingClaims: readonly string[];
 }
 
 /**
@@ -80,9 +80,9 @@ export function expectedPods(
   return workloadsOf(objects)
     .flatMap((workload) => {
       const indexOf = (claim: string) => claimKeys.indexOf(`${workload.namespace}/${claim}`);
-      const moving = workload.claims.filter((claim) => indexOf(claim) >= 0);
-      if (moving.length === 0 || workload.isIdle || workload.pod?.spec.nodeName === nodeName) return [];
-      return { ...workload, moving, order: Math.min(...moving.map(indexOf)) };
+      const movingClaims = workload.claims.filter((claim) => indexOf(claim) >= 0);
+      if (movingClaims.length === 0 || workload.isIdle || workload.pod?.spec.nodeName === nodeName) return [];
+      return { ...workload, movingClaims, order: Math.min(...movingClaims.map(indexOf)) };
     })
     .sort((a, b) => a.order - b.order);
 }

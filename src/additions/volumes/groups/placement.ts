@@ -49,7 +49,7 @@ export class Placement {
   readonly #objects: () => ClusterObjects;
   readonly #plugins: readonly SchedulerPlugin[];
 
-  /** Call `whyNot` only after the informers have synced. */
+  /** Call `whyUnschedulable` only after the informers have synced. */
   constructor(context: { readonly client: Client; readonly informers: Informers; readonly clock: Clock }) {
     const { informers } = context;
     this.#nodes = informers.of(nodeKind);
@@ -71,7 +71,11 @@ export class Placement {
   }
 
   /** Returns why a workload could not run on the node, or undefined if all workloads could. */
-  whyNot(group: Members, nodeName: string, { ignoreCordon = false }: PlacementOptions = {}): string | undefined {
+  whyUnschedulable(
+    group: Members,
+    nodeName: string,
+    { ignoreCordon = false }: PlacementOptions = {},
+  ): string | undefined {
     const groupPodUids = new Set(group.workloads.map(({ pod }) => pod?.metadata.uid));
     const otherPods = this.#pods.list().filter((pod) => isPodActive(pod) && !groupPodUids.has(pod.metadata.uid));
     const byNode = Map.groupBy(otherPods, ({ spec }) => spec.nodeName);
@@ -89,7 +93,7 @@ export class Placement {
     );
     const arrivingNames: string[] = [];
     for (const workload of withoutReplaced(arrivingWorkloads)) {
-      const pod = this.#podFor(workload, workload.moving);
+      const pod = this.#podFor(workload, workload.movingClaims);
       if (filterFailureReason(pod, target, otherNodes, this.#plugins) !== undefined) continue;
       target = withPod(target, pod);
       arrivingNames.push(`${workload.name} in ${workload.namespace}`);
@@ -160,8 +164,10 @@ function withoutReplaced<T extends Workload>(workloads: readonly T[]): T[] {
   );
 }
 
-function nodeNameConflict({ boundNode }: Workload, nodeName: string): string | undefined {
-  return boundNode === undefined || boundNode === nodeName ? undefined : `its template has nodeName: ${boundNode}`;
+function nodeNameConflict({ templateNodeName }: Workload, nodeName: string): string | undefined {
+  return templateNodeName === undefined || templateNodeName === nodeName
+    ? undefined
+    : `its template has nodeName: ${templateNodeName}`;
 }
 
 function filterFailureReason(
@@ -213,7 +219,7 @@ export async function whyNotPlaceable(
       throw new StatusError(503, "ServiceUnavailable", `cannot check where the pods can run: ${cause}`);
     return new Map(
       nodeNames.flatMap((name) => {
-        const reason = placement.whyNot(group, name, options);
+        const reason = placement.whyUnschedulable(group, name, options);
         return reason === undefined ? [] : [[name, reason]];
       }),
     );

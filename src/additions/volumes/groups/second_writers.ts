@@ -13,7 +13,7 @@ import { readInventoryInput } from "./read_inventory.ts";
 export interface WorkloadsToRestore {
   readonly namespace: string;
   /** The namespace's objects in the backup or in the trash. */
-  readonly saved: InventoryInput;
+  readonly savedObjects: InventoryInput;
   /** Whether `other`, a workload in another namespace, was already writing to the data when the objects were saved. */
   wasSharing(other: Writer, live: InventoryInput): boolean;
 }
@@ -26,7 +26,7 @@ export interface Writer {
   /** The node that has the host path, if it is known. */
   readonly node?: string | undefined;
   /** True if the data is a host path that is excluded from backups. */
-  readonly isUnsaved?: boolean | undefined;
+  readonly isExcludedFromBackups?: boolean | undefined;
 }
 
 /**
@@ -62,7 +62,12 @@ export function writersIn(input: InventoryInput): Writer[] {
   const hostPathWriters = hostPathItems(activeWorkloads, input.namespaces ?? [])
     .filter(({ coverage }) => coverage.action !== "system")
     .flatMap(({ workloads, path: data = "", node, coverage: { action } }) =>
-      workloads.map((workload) => ({ workload, data, node, isUnsaved: action !== "save" && action !== "invalid" })),
+      workloads.map((workload) => ({
+        workload,
+        data,
+        node,
+        isExcludedFromBackups: action !== "save" && action !== "invalid",
+      })),
     );
   return [...claimWriters, ...hostPathWriters];
 }
@@ -85,7 +90,7 @@ const overlaps = (a: string, b: string): boolean =>
  */
 function areInConflict(a: Writer, b: Writer): boolean {
   if (!overlaps(a.data, b.data) || (a.node && b.node && a.node !== b.node)) return false;
-  if (!(a.isUnsaved || b.isUnsaved)) return true;
+  if (!(a.isExcludedFromBackups || b.isExcludedFromBackups)) return true;
   return (
     [a, b].some(({ workload }) => dumpAnnotation in workload.annotations) ||
     imagesOf(a).some((image) => imagesOf(b).includes(image))
@@ -97,8 +102,8 @@ export const isSameWriter = (a: Writer, b: Writer): boolean =>
 
 /** Returns an error message if re-creating the missing workloads would give some data a second writer. */
 export async function secondWriterProblem(client: Client, toRestore: WorkloadsToRestore): Promise<string | undefined> {
-  const { namespace, saved } = toRestore;
-  const writers = writersIn(saved);
+  const { namespace, savedObjects } = toRestore;
+  const writers = writersIn(savedObjects);
   if (writers.length === 0) return undefined;
   const hasPaths = writers.some(({ data }) => data.startsWith("/"));
   const live: InventoryInput = await readInventoryInput(client, hasPaths ? undefined : namespace).catch(

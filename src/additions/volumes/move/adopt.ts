@@ -13,7 +13,7 @@ import { localPathLocation } from "../../wherry_api/storage/local_path.ts";
 import type { VolumeCluster } from "../cluster.ts";
 import { whyNotPlaceable } from "../groups/placement.ts";
 import { checkStoppable, heldError, holdVolume, releaseHold } from "../hold/hold.ts";
-import { existingNode, pinnedNodeOf, readGroup, rejection, volumeArguments } from "./move_checks.ts";
+import { pinnedNodeOf, readGroup, rejection, requireNode, volumeArguments } from "./move_checks.ts";
 import { locationOf } from "./move_record.ts";
 import { inspectDirectory } from "./operations.ts";
 import { findNode, lastSegment, relocate } from "./relocate.ts";
@@ -56,7 +56,7 @@ export async function adoptDirectory(
     );
   const hold = holdOf(volume);
   if (hold !== undefined && hold.operation !== "adopt") throw heldError(volumeName, hold);
-  await existingNode(client, nodeName);
+  await requireNode(client, nodeName);
   const path = await chooseDirectory(cluster, volume, oldPath, options);
   if (hold === undefined && oldNode === nodeName && oldPath === path) return path;
   await checkUnshared(cluster, volumeName, nodeName, path);

@@ -17,9 +17,9 @@ export interface DirectorySummary {
 /** The state of a directory before the first pass, used to find the changes for the second pass. */
 export interface Baseline {
   /** Streams a list of all subdirectories and all unchanged entries. No process may be writing to the directory. */
-  unchanged(signal: AbortSignal): Bytes;
-  /** Streams an archive of all subdirectories and all changed entries. Call it after `unchanged`. */
-  changes(signal: AbortSignal): Bytes;
+  listUnchanged(signal: AbortSignal): Bytes;
+  /** Streams an archive of all subdirectories and all changed entries. Call it after `listUnchanged`. */
+  archiveChanges(signal: AbortSignal): Bytes;
 }
 
 /**
@@ -28,13 +28,13 @@ export interface Baseline {
  */
 export interface DirectoryCopies {
   /** Records the directory's state before the first pass. */
-  baseline(path: string, signal: AbortSignal): Promise<Baseline>;
+  recordBaseline(path: string, signal: AbortSignal): Promise<Baseline>;
   /** Streams an archive of the directory. With `isLive`, files may change or disappear while they are read. */
   archive(path: string, isLive: boolean, signal: AbortSignal): Bytes;
   summarize(path: string, signal: AbortSignal): Promise<DirectorySummary>;
 
   extract(path: string, archive: Bytes, signal: AbortSignal): Promise<void>;
-  /** Deletes everything that is not in the stream from `Baseline.unchanged`. */
+  /** Deletes everything that is not in the stream from `Baseline.listUnchanged`. */
   prune(path: string, unchanged: Bytes, signal: AbortSignal): Promise<void>;
   /** Writes the directory's data to the disk. */
   sync(path: string, signal: AbortSignal): Promise<void>;

@@ -69,11 +69,11 @@ test.each(["finished", "cancelled"])("after a power cut at any step, a move can 
     let from: "n1" | "n2" = "n1";
     for (let step = 1; ; step++) {
       const to: "n1" | "n2" = from === "n1" ? "n2" : "n1";
-      const { cluster, died } = fixture.mortal(step);
+      const { cluster, died } = fixture.crashingClient(step);
       if ((await fixture.run(Promise.race([died, moveVolume(cluster, fixture.name, to, noReports)]))) !== "died")
         return expect(step).toBeGreaterThan(10);
-      await fixture.boot("n1");
-      await fixture.boot("n2");
+      await fixture.restartNode("n1");
+      await fixture.restartNode("n2");
       const hasSwitched = localPathLocation(await fixture.volume())?.nodeName === to;
       if (recovery === "cancelled" && !hasSwitched)
         await fixture.run(cancelMove(fixture.cluster, fixture.name, noReports));

@@ -28,7 +28,7 @@ function memoryCopies({ directories }: MemoryDisk): DirectoryCopies {
   }
   return {
     archive,
-    baseline: async (path) => ({ unchanged: () => archive(""), changes: () => archive(path) }),
+    recordBaseline: async (path) => ({ listUnchanged: () => archive(""), archiveChanges: () => archive(path) }),
     summarize: async (path) => ({ entries: 1, digest: directories.get(path) ?? "missing" }),
     async extract(path, chunks) {
       for await (const chunk of chunks) directories.set(path, directories.get(path) + new TextDecoder().decode(chunk));
@@ -60,7 +60,7 @@ export async function startMoveFixture(sim: Simulation, restartPolicy = "Always"
   const stopN1 = await plane.addNode("n1");
   await plane.addNode("n2");
 
-  const boot = (nodeName: "n1" | "n2") => {
+  const restartNode = (nodeName: "n1" | "n2") => {
     nodes.stop(nodeName);
     const disk = disks[nodeName];
     const { directories } = disk;
@@ -72,7 +72,7 @@ export async function startMoveFixture(sim: Simulation, restartPolicy = "Always"
       caller: nodes.caller,
       baseDirectory: `/${nodeName}`,
       files: { kindOf: async (path) => (directories.has(path) ? "directory" : undefined) },
-      copies: async () => memoryCopies(disk),
+      loadCopier: async () => memoryCopies(disk),
       directories: {
         create: async (path) => void directories.set(path, ""),
         remove: async (path) => void directories.delete(path),
@@ -102,8 +102,8 @@ export async function startMoveFixture(sim: Simulation, restartPolicy = "Always"
     serveVolumeSizes(handlers, { usedBytes }, undefined);
     return run(moves.removeStaging());
   };
-  await boot("n1");
-  await boot("n2");
+  await restartNode("n1");
+  await restartNode("n2");
 
   const claim = await run(
     client.create(persistentVolumeClaimKind, {
@@ -166,6 +166,6 @@ export async function startMoveFixture(sim: Simulation, restartPolicy = "Always"
     name: metadata.name,
     volume: () => run(client.get(persistentVolumeKind, metadata)),
     podNode: () => run(podNode()),
-    ...{ client, clock, nodes, disks, path, run, boot, mortal: crashingClient, stopN1 },
+    ...{ client, clock, nodes, disks, path, run, restartNode, crashingClient, stopN1 },
   };
 }

@@ -33,7 +33,7 @@ export function volumeArguments({ metadata, spec: { claimRef }, status }: Volume
   return status.phase === "Bound" && claimRef ? `${claimRef.name} -n ${claimRef.namespace}` : `pv/${metadata.name}`;
 }
 
-export async function existingNode(client: Client, name: string): Promise<Observed<Node>> {
+export async function requireNode(client: Client, name: string): Promise<Observed<Node>> {
   const node = await findNode(client, name);
   if (node === undefined) throw rejection(`there is no node "${name}"; "wherry get nodes" lists the nodes`);
   return node;
@@ -62,7 +62,7 @@ export async function checkGroupFits(
   group: Pick<Group, "items" | "workloads">,
   nodeName: string,
 ) {
-  const node = await existingNode(cluster.client, nodeName);
+  const node = await requireNode(cluster.client, nodeName);
   for (const item of group.items) {
     const { volume, title } = item;
     const pinnedNode = pinnedNodeOf(item) ?? nodeName;

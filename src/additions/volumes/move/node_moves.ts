@@ -47,7 +47,7 @@ export interface NodeMovesOptions {
   readonly files: Pick<PodFiles, "kindOf">;
   readonly directories: StorageDirectories;
   /** Loads the file copying implementation, which is imported on first use. */
-  readonly copies: () => Promise<DirectoryCopies>;
+  readonly loadCopier: () => Promise<DirectoryCopies>;
   readonly trash: Pick<Trash, "put">;
   /** Absent if the container runtime does not support Docker volumes. */
   readonly docker?: Pick<DockerVolumes, "exists" | "ensure" | "remove"> | undefined;
@@ -105,7 +105,7 @@ export class NodeMoves {
     handlers.handle(discardCopy, ({ volumeName }) => mutex.run(volumeName, () => this.#discard(volumeName)));
     handlers.serve(readVolume, async (request, signal) => this.#read(request, signal));
     handlers.handle(summarizeVolume, async ({ volumeName }, { signal }) =>
-      (await this.#options.copies()).summarize(await this.#sourcePath(volumeName), signal),
+      (await this.#options.loadCopier()).summarize(await this.#sourcePath(volumeName), signal),
     );
   }
 
@@ -179,7 +179,7 @@ export class NodeMoves {
   }
 
   async *#read({ volumeName, id, part }: Attempt & { readonly part: DownloadPart }, signal: AbortSignal): Bytes {
-    const copier = await this.#options.copies();
+    const copier = await this.#options.loadCopier();
     const path = await this.#sourcePath(volumeName);
     const forget = () => {
       this.#baselines.get(volumeName)?.timer?.cancel();
@@ -187,7 +187,7 @@ export class NodeMoves {
     };
     const existing = this.#baselines.get(volumeName);
     if (part === "live") {
-      const baseline = await copier.baseline(path, signal);
+      const baseline = await copier.recordBaseline(path, signal);
       yield* copier.archive(path, true, signal);
       forget();
       this.#baselines.set(volumeName, { id, baseline, timer: this.#options.clock.schedule(abandonAfterMs, forget) });
@@ -195,10 +195,10 @@ export class NodeMoves {
       forget();
       yield* copier.archive(path, false, signal);
     } else if (existing?.id !== id) throw moveRejectedError("the source no longer has the state of the first pass");
-    else if (part === "unchanged") yield* existing.baseline.unchanged(signal);
+    else if (part === "unchanged") yield* existing.baseline.listUnchanged(signal);
     else {
       forget();
-      yield* existing.baseline.changes(signal);
+      yield* existing.baseline.archiveChanges(signal);
     }
   }
 
@@ -240,7 +240,7 @@ export class NodeMoves {
   async #copyLive(attempt: Attempt, context: OperationContext<CopyProgress>): Promise<CopyProgress> {
     const { volumeName, id } = attempt;
     const { clock, log } = this.#options;
-    const copier = await this.#options.copies();
+    const copier = await this.#options.loadCopier();
     const volume = await this.#getVolume(volumeName);
     const staging = stagingDirectoryOf(await this.#provisionedPath(volume), volume);
     const { download, copied } = this.#downloader(this.#requireLocation(volume).nodeName, attempt, context);
@@ -267,7 +267,7 @@ export class NodeMoves {
     const { volumeName, id } = attempt;
     const { signal } = context;
     const { nodeName, caller, directories, docker, log } = this.#options;
-    const copier = await this.#options.copies();
+    const copier = await this.#options.loadCopier();
     const volume = await this.#getVolume(volumeName);
     const move = moveRecordOf(volume);
     if (move?.to !== nodeName || move.cancelled || move.toPath !== (await this.#provisionedPath(volume)))

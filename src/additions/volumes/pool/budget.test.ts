@@ -61,8 +61,11 @@ test("the pool does not oscillate between growing and shrinking", () => {
 });
 
 test("replication continues when disk space is low, but stops just before pods would be evicted", () => {
-  expect(planBudget(budgetInput(10, 2, 12)).copyBytes).toBeGreaterThan(0);
-  expect(planBudget({ ...budgetInput(10, 1.25, 10), volumes: [] })).toMatchObject({ copyBytes: 0, isShort: true });
+  expect(planBudget(budgetInput(10, 2, 12)).availableForCopiesBytes).toBeGreaterThan(0);
+  expect(planBudget({ ...budgetInput(10, 1.25, 10), volumes: [] })).toMatchObject({
+    availableForCopiesBytes: 0,
+    isLowOnSpace: true,
+  });
 });
 
 test.each([

@@ -111,9 +111,10 @@ export function planBudget(input: BudgetInput): Budget {
     volumes,
     availableBytes,
     reserveBytes,
-    copyBytes: deficitBytes > 0 ? 0 : Math.max(0, availableBytes - reserveBytes - copyMarginBytes(input, reserveBytes)),
-    isShort: availableBytes < reserveBytes || unmetDeficitBytes > 0,
-    minReleaseBytes: Math.max(copyMarginBytes(input, 0) / 32, reserveBytes / 16, deficitBytes / 16),
+    availableForCopiesBytes:
+      deficitBytes > 0 ? 0 : Math.max(0, availableBytes - reserveBytes - copyMarginBytes(input, reserveBytes)),
+    isLowOnSpace: availableBytes < reserveBytes || unmetDeficitBytes > 0,
+    minDeletableCopyBytes: Math.max(copyMarginBytes(input, 0) / 32, reserveBytes / 16, deficitBytes / 16),
     isNearlyFull: availableBytes + incomingBytes < nearlyFullBytes,
   };
 }

@@ -10,13 +10,13 @@ import { isReplicated, replicaRecordOf } from "../../../kinds/storage/replicated
 import { formatBytes } from "../../../lib/byte_size.ts";
 import type { Trash } from "../trash/trash.ts";
 import { capacityBytesOf } from "./claim_checks.ts";
-import { type ReleaseOptions, releaseCopy } from "./copy_release.ts";
+import { type CopyDeletionOptions, deleteRedundantCopy } from "./copy_deletion.ts";
 import { PoolError } from "./pool.ts";
 import { isVolumeNearlyFull } from "./quota.ts";
 
-export interface MaintenanceOptions extends ReleaseOptions {
+export interface MaintenanceOptions extends CopyDeletionOptions {
   readonly events: Pick<EventRecorder, "report">;
-  readonly trash: Pick<Trash, "purgeOldest">;
+  readonly trash: Pick<Trash, "purgeLeastValuable">;
 }
 
 /**
@@ -80,11 +80,11 @@ export class PoolMaintenance {
    * Shrinks the pool's image file to free disk space. Called before the kubelet evicts a pod. Never throws. After
    * `reclaimTimeoutMs` it returns, and the work continues in the background.
    */
-  async relieveDisk(): Promise<void> {
+  async reclaimDiskSpace(): Promise<void> {
     const { clock, pool, log } = this.#options;
     const reclaim = async () => {
       if (!(await pool.isInitialized())) return;
-      await pool.freeDeleted();
+      await pool.reclaimDeletedSpace();
       await pool.shrink();
       while (await this.#deleteCopiesIfLowOnSpace()) await pool.shrink();
     };
@@ -106,7 +106,7 @@ export class PoolMaintenance {
         (error: unknown) => (isNoSpace(error) ? error : Promise.reject(error)),
       );
       if (clock.monotonicMs() >= this.#nextCopyDeletionAtMs && (await this.#deleteCopiesIfLowOnSpace())) return 0;
-      if (noSpaceError !== undefined && (await trash.purgeOldest(pool.root).catch(() => false))) return 0;
+      if (noSpaceError !== undefined && (await trash.purgeLeastValuable(pool.root).catch(() => false))) return 0;
       if (noSpaceError !== undefined)
         this.#warnAboutPool("PoolNearlyFull", "the volume pool is nearly full", noSpaceError);
       await this.#shrink();
@@ -120,12 +120,12 @@ export class PoolMaintenance {
   /** Deletes replication snapshots if the pool is short of space. Returns whether it deleted any. */
   async #deleteCopiesIfLowOnSpace(): Promise<boolean> {
     const { clock, pool, volumes } = this.#options;
-    if (!volumes.hasSynced || !(await pool.budget()).isShort) return false;
-    await pool.freeDeleted();
+    if (!volumes.hasSynced || !(await pool.budget()).isLowOnSpace) return false;
+    await pool.reclaimDeletedSpace();
     const budget = await pool.budget();
-    const hasDeleted = budget.isShort && (await releaseCopy(this.#options, budget.minReleaseBytes));
-    if (hasDeleted) await pool.freeDeleted();
-    else if (budget.isShort) this.#nextCopyDeletionAtMs = clock.monotonicMs() + retryAfterMs;
+    const hasDeleted = budget.isLowOnSpace && (await deleteRedundantCopy(this.#options, budget.minDeletableCopyBytes));
+    if (hasDeleted) await pool.reclaimDeletedSpace();
+    else if (budget.isLowOnSpace) this.#nextCopyDeletionAtMs = clock.monotonicMs() + retryAfterMs;
     return hasDeleted;
   }
 
@@ -145,9 +145,9 @@ export class PoolMaintenance {
       const volume = volumes.byKey(liveVolume.name);
       if (volume === undefined) continue;
       try {
-        await pool.fitQuota(liveVolume.name, capacityBytesOf(volume));
+        await pool.adjustQuota(liveVolume.name, capacityBytesOf(volume));
         if (!isVolumeNearlyFull(liveVolume)) continue;
-        // Read the usage again, because `fitQuota` may have found that much of it is btrfs overhead and not file data.
+        // Read the usage again, because `adjustQuota` may have found that much of it is btrfs overhead and not file data.
         const remeasured = (await pool.budget()).volumes.find(({ name }) => name === liveVolume.name);
         if (
           remeasured === undefined ||

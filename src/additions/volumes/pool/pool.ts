@@ -58,14 +58,14 @@ export interface Budget {
   /** The part of `availableBytes` that is reserved for `volumes`. */
   readonly reserveBytes: number;
   /** The space that copies may still use. */
-  readonly copyBytes: number;
+  readonly availableForCopiesBytes: number;
   /** Whether copies must be deleted, because `volumes` or the kubelet need their space. */
-  readonly isShort: boolean;
+  readonly isLowOnSpace: boolean;
   /**
    * The minimum size of a copy that is worth deleting. Deleting a smaller copy would lose redundancy and free little
    * space.
    */
-  readonly minReleaseBytes: number;
+  readonly minDeletableCopyBytes: number;
   readonly isNearlyFull: boolean;
 }
 
@@ -103,7 +103,7 @@ export interface Pool {
    */
   shrink(): Promise<void>;
   /** Waits until the space of deleted snapshots is free, which otherwise happens in the background. */
-  freeDeleted(): Promise<void>;
+  reclaimDeletedSpace(): Promise<void>;
   /**
    * Verifies the checksums of the whole pool at low speed. It does so only once a week, or after the kernel has
    * reported a read error.
@@ -130,7 +130,7 @@ export interface Pool {
   /**
    * Adjusts the quota so that partly overwritten extents do not count towards the size. Cheap if little has changed.
    */
-  fitQuota(volume: string, sizeBytes: number): Promise<void>;
+  adjustQuota(volume: string, sizeBytes: number): Promise<void>;
   /** Returns the volume's space usage, which may lag behind the latest writes by 30 s. */
   usage(volume: string): Promise<VolumeUsage>;
   /**
@@ -185,7 +185,7 @@ export interface Pool {
    * Preserves the data as the snapshot `keepAs` and then deletes it, so that nothing is left to mount. It does nothing
    * if there is no data. Like `clone`, it throws "Nested" if the data contains a subvolume, whose files would be lost.
    */
-  retire(volume: string, keepAs: string): Promise<void>;
+  convertDataToSnapshot(volume: string, keepAs: string): Promise<void>;
 
   /**
    * Creates an empty staging subvolume next to the data, for a restore of about `bytes`, and returns its path. It

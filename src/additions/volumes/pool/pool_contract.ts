@@ -104,8 +104,8 @@ export function poolContract(
     await b.pool.clone("moved", "second", { keepAs: "unused", limitBytes });
     await b.write("moved", "file", "four");
     await b.pool.snapshot("moved", "third");
-    await a.pool.retire("moved", "kept");
-    await a.pool.retire("moved", "kept");
+    await a.pool.convertDataToSnapshot("moved", "kept");
+    await a.pool.convertDataToSnapshot("moved", "kept");
     await copy(b.pool, a.pool, "third", "second");
     expect(await a.read("moved", "third")).toEqual({ file: "four", more: "two" });
     expect(await a.read("moved", "kept")).toEqual({ file: "one", more: "two", unsent: "three" });
@@ -138,7 +138,7 @@ export function poolContract(
     await a.createNested("guarded", "inner");
     expect(await a.pool.nestedSubvolumes("guarded")).toEqual(["inner"]);
     await expectCode(a.pool.clone("guarded", "first", { keepAs: "kept", limitBytes }), "Nested");
-    await expectCode(a.pool.retire("guarded", "kept"), "Nested");
+    await expectCode(a.pool.convertDataToSnapshot("guarded", "kept"), "Nested");
     await a.pool.remove("guarded");
     expect(await a.pool.volumes()).not.toContain("guarded");
   });
@@ -185,8 +185,8 @@ export function poolContract(
         code: "NoSpace",
         message: expect.stringContaining("reserved for the node's own"),
       });
-    const { availableBytes, isShort } = await smallNodePool.pool.budget();
-    expect(isShort).toBe(false);
+    const { availableBytes, isLowOnSpace } = await smallNodePool.pool.budget();
+    expect(isLowOnSpace).toBe(false);
     await expectCode(smallNodePool.pool.stage("restored", availableBytes - onePercentBytes), "NoSpace");
     await smallNodePool.write("own", "file", "x".repeat(32 * onePercentBytes));
     await smallNodePool.pool.snapshot("own", "synced");

@@ -28,12 +28,12 @@ export interface SnapshotGroup {
   /** The volume of the PVC that the user specified. */
   readonly target: SnapshotMember;
   /** The group's other replicated volumes on the same holder. */
-  readonly others: readonly SnapshotMember[];
+  readonly otherMembers: readonly SnapshotMember[];
   /**
    * The display names of the group's unreplicated volumes, host paths, and volumes on other nodes. A snapshot cannot
    * include them.
    */
-  readonly outsiders: readonly string[];
+  readonly excludedTitles: readonly string[];
   /** All replicated volumes in the namespace, including those outside the group. */
   readonly namespaceVolumes: readonly SnapshotMember[];
 }
@@ -65,8 +65,8 @@ export async function readSnapshotGroup(client: Client, claim: ClaimName): Promi
   );
   return {
     target,
-    others: included.filter((member) => member !== target),
-    outsiders: excluded.map(({ title }) => title),
+    otherMembers: included.filter((member) => member !== target),
+    excludedTitles: excluded.map(({ title }) => title),
     namespaceVolumes,
   };
 }

@@ -31,7 +31,7 @@ export interface Rollback {
    * Why the standby node does not have the rolled-back data yet, or undefined if it does. Until it does, a failover
    * would undo the rollback.
    */
-  readonly notCopied: string | undefined;
+  readonly replicationProblem: string | undefined;
 }
 
 const operation = rollbackOperation.name;
@@ -39,16 +39,16 @@ const conflict = (message: string) => new StatusError(409, "Conflict", message);
 const namesOf = (members: readonly SnapshotMember[]) => members.map(({ volumeName }) => volumeName);
 
 /** Finds the volumes that still have the hold of an interrupted rollback, even if the workloads have changed since. */
-function findInterruptedRollback({ target, others, namespaceVolumes }: SnapshotGroup): {
+function findInterruptedRollback({ target, otherMembers, namespaceVolumes }: SnapshotGroup): {
   hold?: VolumeHold;
   held: SnapshotMember[];
 } {
-  const hold = [target, ...others].find((member) => member.hold?.operation === operation)?.hold;
+  const hold = [target, ...otherMembers].find((member) => member.hold?.operation === operation)?.hold;
   if (hold === undefined) return { held: [] };
   const hasRollbackHold = (member: SnapshotMember) =>
     member.hold?.operation === operation &&
     (member === target ||
-      others.includes(member) ||
+      otherMembers.includes(member) ||
       (hold.data !== undefined && member.hold.data?.keepAs === hold.data.keepAs));
   return { hold, held: namespaceVolumes.filter(hasRollbackHold) };
 }
@@ -108,14 +108,17 @@ export async function rollBack(
     throw error;
   }
   await releaseGroup(cluster, namesOf(members), operation);
-  const notCopied = await waitForReplacement(cluster, "rollback", { volumeName: group.target.volumeName, holder });
-  return { claims: members.map(({ claimName }) => claimName), keptAs, notCopied };
+  const replicationProblem = await waitForReplacement(cluster, "rollback", {
+    volumeName: group.target.volumeName,
+    holder,
+  });
+  return { claims: members.map(({ claimName }) => claimName), keptAs, replicationProblem };
 }
 
 async function chooseMembers(
   cluster: VolumeCluster,
   claim: ClaimName,
-  { target, others, outsiders, namespaceVolumes }: SnapshotGroup,
+  { target, otherMembers, excludedTitles, namespaceVolumes }: SnapshotGroup,
   name: string,
   { allowMixed = false }: RollbackOptions,
 ): Promise<SnapshotMember[]> {
@@ -132,20 +135,20 @@ async function chooseMembers(
       `the snapshot is on node ${found[0]?.nodeName}, but node ${holder} holds the volume. ${advice} the volume there first`,
     );
   }
-  const problem = [target, ...others].map(({ record }) => whyNotMountable(record, holder)).find(Boolean);
+  const problem = [target, ...otherMembers].map(({ record }) => whyNotMountable(record, holder)).find(Boolean);
   if (problem !== undefined) throw rejection(problem);
-  const membersInSet = await membersWithSnapshot(cluster, others, snapshot);
+  const membersInSet = await membersWithSnapshot(cluster, otherMembers, snapshot);
   const leftOutTitles = [
-    ...others
+    ...otherMembers
       .filter((member) => !membersInSet.includes(member))
       .map(({ claimName }) => `volume ${claim.namespace}/${claimName}`),
-    ...outsiders,
+    ...excludedTitles,
   ];
   if (leftOutTitles.length > 0 && !allowMixed)
     throw rejection(
       `its pods also use ${leftOutTitles.join(" and ")}, without a snapshot of the same instant. They would start on data from different times, which can corrupt a database. Restore a backup instead, or add --allow-mixed`,
     );
-  const volumesOutsideGroup = namespaceVolumes.filter((member) => member !== target && !others.includes(member));
+  const volumesOutsideGroup = namespaceVolumes.filter((member) => member !== target && !otherMembers.includes(member));
   const [formerGroupMember] = allowMixed ? [] : await membersInSameSet(cluster, holder, volumesOutsideGroup, snapshot);
   if (formerGroupMember !== undefined)
     throw rejection(
@@ -187,7 +190,7 @@ export async function cancelRollback(cluster: VolumeCluster, claim: ClaimName): 
   if (hold === undefined) return false;
   const keepAs = hold.data?.keepAs;
   // Holds are released only after all volumes have been rolled back. So if one is released, it is too late to cancel.
-  const releasedMembers = [group.target, ...group.others].filter((member) => !held.includes(member));
+  const releasedMembers = [group.target, ...group.otherMembers].filter((member) => !held.includes(member));
   const rolledBackMembers =
     keepAs === undefined ? [] : await membersWithSnapshot(cluster, releasedMembers, { name: keepAs });
   if (rolledBackMembers.length > 0)

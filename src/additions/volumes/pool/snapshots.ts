@@ -28,9 +28,9 @@ export interface SnapshotListing {
 export interface CreatedSnapshot extends VisibleSnapshot {
   readonly nodeName: string;
   /** The other PVCs that were snapshotted at the same instant. */
-  readonly along: readonly string[];
+  readonly otherClaims: readonly string[];
   /** The workload's volumes and host paths that the snapshot could not include. */
-  readonly outsiders: readonly string[];
+  readonly excludedTitles: readonly string[];
   /**
    * True if this request took the snapshot. False if a recent request for another claim of the group already took it.
    */
@@ -66,23 +66,28 @@ export async function createSnapshot(
   claim: ClaimName,
   name = timeName(cluster.clock.now()),
 ): Promise<CreatedSnapshot> {
-  const { target, others, outsiders } = await readSnapshotGroup(cluster.client, claim);
+  const { target, otherMembers, excludedTitles } = await readSnapshotGroup(cluster.client, claim);
   const {
     volumeName,
     record: { holder: nodeName },
   } = target;
-  const result = { nodeName, along: others.map(({ claimName }) => claimName), outsiders, isNew: true };
-  if (others.length === 0)
+  const result = {
+    nodeName,
+    otherClaims: otherMembers.map(({ claimName }) => claimName),
+    excludedTitles,
+    isNew: true,
+  };
+  if (otherMembers.length === 0)
     return { ...(await cluster.caller.call(nodeName, createSnapshotOperation, { volumeName, name })), ...result };
   const existing = (await snapshotsOn(cluster, nodeName, volumeName)).find((snapshot) => snapshot.name === name);
   const isRecent = existing !== undefined && cluster.clock.now() - existing.createdAtMs < repeatedRequestWindowMs;
   if (
     isRecent &&
     existing.wasTakenAlong &&
-    (await membersWithSnapshot(cluster, others, existing)).length === others.length
+    (await membersWithSnapshot(cluster, otherMembers, existing)).length === otherMembers.length
   )
     return { ...existing, ...result, isNew: false };
-  const volumeNames = [target, ...others].map((member) => member.volumeName);
+  const volumeNames = [target, ...otherMembers].map((member) => member.volumeName);
   return { ...(await cluster.caller.call(nodeName, createSnapshotSetOperation, { volumeNames, name })), ...result };
 }
 
@@ -141,7 +146,7 @@ export async function deleteSnapshot(
   name: string,
   nodeName?: string,
 ): Promise<string[]> {
-  const { target, others } = await readSnapshotGroup(cluster.client, claim);
+  const { target, otherMembers } = await readSnapshotGroup(cluster.client, claim);
   const found = await findSnapshots(cluster, claim, name);
   const chosen = found.find((snapshot) =>
     nodeName === undefined ? found.length === 1 : snapshot.nodeName === nodeName,
@@ -153,5 +158,5 @@ export async function deleteSnapshot(
   // An interrupted rollback preserved the previous data in this snapshot, and cannot be cancelled without it.
   if (target.hold?.data?.keepAs === name) throw heldError(target.volumeName, target.hold);
   await cluster.caller.call(chosen.nodeName, deleteSnapshotOperation, { volumeName: target.volumeName, name });
-  return (await membersWithSnapshot(cluster, others, chosen).catch(() => [])).map(({ claimName }) => claimName);
+  return (await membersWithSnapshot(cluster, otherMembers, chosen).catch(() => [])).map(({ claimName }) => claimName);
 }

@@ -11,7 +11,7 @@ import { type ReplicaRecord, replicaRecordOf, replicaRecordPatch } from "../../.
 const maxAttempts = 8;
 
 /** Writes the record. Throws 409 Conflict if the volume has changed since it was read. */
-export function swapRecord(
+export function compareAndSwapRecord(
   client: Client,
   volume: Observed<PersistentVolume>,
   next: ReplicaRecord,
@@ -39,7 +39,7 @@ export async function changeRecord(
     if (record === undefined || next === undefined) return undefined;
     if (JSON.stringify(next) === JSON.stringify(record)) return record;
     try {
-      return replicaRecordOf(await swapRecord(client, volume, next, nowMs));
+      return replicaRecordOf(await compareAndSwapRecord(client, volume, next, nowMs));
     } catch (error) {
       if (!isConflict(error) || attempt === maxAttempts) throw error;
     }

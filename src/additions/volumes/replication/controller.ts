@@ -16,7 +16,7 @@ import type { Observed } from "../../../kinds/kind.ts";
 import { isConflict, isNotFound } from "../../../kinds/meta/status_error.ts";
 import { isReplicated, type ReplicaRecord } from "../../../kinds/storage/replicated.ts";
 import type { NodeCaller } from "../../rpc/operation.ts";
-import { swapRecord } from "./change_record.ts";
+import { compareAndSwapRecord } from "./change_record.ts";
 import { readCopyStatus } from "./copy_status.ts";
 import type { Member } from "./groups.ts";
 import { Observer, type ObserverOptions } from "./observer.ts";
@@ -103,7 +103,7 @@ export async function runReplicaController(options: ReplicaControllerOptions, si
     for (const { name, record } of changes) {
       const member = members.find((each) => each.name === name);
       if (member === undefined) continue;
-      await swapRecord(client, member.volume, record, clock.now());
+      await compareAndSwapRecord(client, member.volume, record, clock.now());
       reportTransition(member, record);
     }
   };

@@ -17,12 +17,12 @@ export interface NodeContext {
   readonly clock: Clock;
   readonly log: Log;
   readonly events: Pick<EventRecorder, "report">;
-  snapshotTogether(orders: readonly SnapshotSpec[]): Promise<Snapshot[]>;
+  snapshotTogether(specs: readonly SnapshotSpec[]): Promise<Snapshot[]>;
   /**
    * Returns the timestamp for the next "round" (a set of replication snapshots taken at one instant). It is the current
    * time, but always later than `afterMs` and than every timestamp returned before.
    */
-  roundTime(afterMs: number): number;
+  nextRoundTimeMs(afterMs: number): number;
   /** Whether a container on this node uses the volume, or is about to. */
   isInUse(volume: string): Promise<boolean>;
   /** Whether the volume has been deleted and is in this node's trash. */

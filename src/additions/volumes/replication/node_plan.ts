@@ -51,14 +51,18 @@ export function describeDisagreement(record: ReplicaRecord, nodeName: string, po
  * preserved when a new copy replaces it.
  */
 export function describeNewerCopy(
-  holder: { readonly epoch: number; readonly lineage: Lineage; readonly local: readonly { readonly id: string }[] },
+  holder: {
+    readonly epoch: number;
+    readonly lineage: Lineage;
+    readonly localCopies: readonly { readonly id: string }[];
+  },
   nodeName: string,
   copies: readonly { readonly name: string; readonly id: string }[],
 ): string | undefined {
-  const { epoch, lineage, local } = holder;
+  const { epoch, lineage, localCopies } = holder;
   const newest = copies.at(-1);
   const copy = newest && parseCopyName(newest.name);
-  if (copy?.epoch !== epoch || local.some(({ id }) => id === newest?.id)) return undefined;
+  if (copy?.epoch !== epoch || localCopies.some(({ id }) => id === newest?.id)) return undefined;
   const spanEndsMs = lineage.spans.filter((span) => span.epoch === epoch).map(({ toMs }) => toMs);
   if (copy.takenAtMs <= Math.max(lineage.restoredAtMs ?? 0, ...spanEndsMs)) return undefined;
   return `node ${nodeName} has a copy from ${formatTime(copy.takenAtMs)}, which is newer than the data on the holder`;

@@ -176,8 +176,8 @@ export class NodeReplicas {
       throw new Error(`the copies of volume ${name} disagree: ${disagreement}`);
     }
     await ensureEpochMarker(this.#context, name, record.epoch);
-    const local = await copiesOf(pool, name);
-    const localState = { epoch: record.epoch, local, lineage: await readLineage(pool, name, local) };
+    const localCopies = await copiesOf(pool, name);
+    const localState = { epoch: record.epoch, localCopies, lineage: await readLineage(pool, name, localCopies) };
     const [newerCopyReason] = [...statuses].flatMap(
       ([node, { copies }]) => describeNewerCopy(localState, node, copies) ?? [],
     );
@@ -285,7 +285,10 @@ export class NodeReplicas {
     const context = this.#context;
     const { name: first = "", record: { standby } = {} } = members[0] ?? {};
     const existingSender = this.#senders.get(first);
-    if (existingSender?.isFor(members) && members.every(({ name }) => this.#senders.get(name) === existingSender))
+    if (
+      existingSender?.hasSameRoles(members) &&
+      members.every(({ name }) => this.#senders.get(name) === existingSender)
+    )
       return existingSender.step(members, signal);
     for (const { name } of members) this.#senders.delete(name);
     for (const { name, record } of members) {

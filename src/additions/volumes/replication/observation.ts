@@ -17,12 +17,12 @@ export interface NodeState {
   /**
    * For a lost node, the time since it failed. Unlike `lostForMs`, this includes the time taken to detect the failure.
    */
-  readonly silentForMs: number;
+  readonly downForMs: number;
   /** How long the node has been cordoned or not ready. */
   readonly unavailableForMs: number;
   /** Why the group's workloads cannot run on the node, if they cannot. Being cordoned or not ready does not count. */
-  readonly unfit: string | undefined;
-  /** How long `unfit` has been set. */
+  readonly unfitReason: string | undefined;
+  /** How long `unfitReason` has been set. */
   readonly unfitForMs: number;
 }
 
@@ -38,7 +38,7 @@ export interface MemberState extends VolumeRecord {
    * Whether a restore or a rollback has put a hold on the volume, which keeps pods from using it. This is unrelated to
    * the holder node.
    */
-  readonly isHeld: boolean;
+  readonly isOnHold: boolean;
   /** The value that `record.group` should have, according to the current workloads. */
   readonly wantedGroup: readonly string[] | undefined;
 }
@@ -50,7 +50,7 @@ export interface Observation {
   /** The cluster's nodes, with the best standby candidate first. */
   readonly nodes: readonly NodeState[];
   /** Whether the cluster has at least three voting members, so that it keeps quorum if the holder fails. */
-  readonly hasThirdVote: boolean;
+  readonly hasThreeVoters: boolean;
   /**
    * The results of the queries that earlier plans requested, by node and volume. "unreachable" if the node did not
    * respond.
@@ -59,12 +59,12 @@ export interface Observation {
 }
 
 /**
- * An observation, narrowed to the group's volumes that one node serves (`held`). These are all of the group's volumes,
+ * An observation, narrowed to the group's volumes that one node serves (`holderVolumes`). These are all of the group's volumes,
  * unless the group is split across nodes.
  */
 export interface HolderObservation extends Observation {
   readonly holder: string;
-  readonly held: readonly MemberState[];
+  readonly holderVolumes: readonly MemberState[];
 }
 
 export type Plan =
@@ -92,11 +92,11 @@ export function planRecordUpdate(
   return changes.length === 0 ? undefined : { action: "write", changes };
 }
 
-/** Returns a node's status for each volume in `held`, or undefined if the node has not been queried yet. */
+/** Returns a node's status for each volume in `holderVolumes`, or undefined if the node has not been queried yet. */
 export function statusesOn(
-  { statuses, held }: HolderObservation,
+  { statuses, holderVolumes }: HolderObservation,
   node: string,
 ): CopyStatus[] | "unreachable" | undefined {
   const found = statuses.get(node);
-  return typeof found === "object" ? held.flatMap(({ name }) => found.get(name) ?? []) : found;
+  return typeof found === "object" ? holderVolumes.flatMap(({ name }) => found.get(name) ?? []) : found;
 }

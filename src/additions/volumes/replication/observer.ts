@@ -33,9 +33,9 @@ export interface ObserverOptions {
   /** The informers must already be started. */
   readonly informers: Informers;
   isServer(nodeName: string): boolean;
-  hasThirdVote(): boolean;
+  hasThreeVoters(): boolean;
   /** Returns the longest time between a node's failure and its Ready condition becoming Unknown. */
-  detectionMs(nodeName: string): number;
+  failureDetectionMs(nodeName: string): number;
 }
 
 type Volume = Observed<PersistentVolume>;
@@ -51,7 +51,7 @@ interface History {
    */
   readonly armedAtMs: number | undefined;
   /** For each node that cannot run the group's workloads, the time at which that started. */
-  readonly unfitAtMs: Map<string, number>;
+  readonly unfitSinceMs: Map<string, number>;
 }
 
 const claimIndex = "replica claim";
@@ -162,7 +162,7 @@ export class Observer {
         .toSorted((a, b) => rank(a) - rank(b) || a.metadata.name.localeCompare(b.metadata.name))
         .map((node) => this.#nodeState(node, group)),
       nowMs: clock.now(),
-      hasThirdVote: this.#options.hasThirdVote(),
+      hasThreeVoters: this.#options.hasThreeVoters(),
     };
   }
 
@@ -183,7 +183,7 @@ export class Observer {
       isInUse: this.podsOf(member).some(
         ({ metadata, spec }) => spec.nodeName === record.holder && metadata.deletionTimestamp === undefined,
       ),
-      isHeld: holdOf(volume) !== undefined,
+      isOnHold: holdOf(volume) !== undefined,
       wantedGroup: groupField(wantedMembers.map((each) => each.name)),
     };
   }
@@ -194,10 +194,10 @@ export class Observer {
     const [isServer, isReady] = [this.#options.isServer(name), ready?.status === "True"];
     const unfitReason =
       isServer && isReady
-        ? (whyPinned(group, name) ?? this.#placement.whyNot(group, name, { ignoreCordon: true }))
+        ? (whyPinned(group, name) ?? this.#placement.whyUnschedulable(group, name, { ignoreCordon: true }))
         : undefined;
     const histories = group.members.map((member) => this.#historyOf(member));
-    for (const { unfitAtMs } of histories) this.#trackSince(unfitAtMs, name, unfitReason !== undefined);
+    for (const { unfitSinceMs } of histories) this.#trackSince(unfitSinceMs, name, unfitReason !== undefined);
     const lostForMs = this.#elapsed(this.#lostAtMs.get(name));
     // Also use the condition's timestamp, because this leader may have been elected after the node was lost.
     const nowMs = this.#options.clock.now();
@@ -209,10 +209,10 @@ export class Observer {
       isReady,
       isCordoned: node.spec.unschedulable === true,
       lostForMs,
-      silentForMs: Math.min(unknownForMs + this.#options.detectionMs(name), ...armedForMs),
+      downForMs: Math.min(unknownForMs + this.#options.failureDetectionMs(name), ...armedForMs),
       unavailableForMs: this.#elapsed(this.#unavailableAtMs.get(name)) ?? 0,
-      unfit: unfitReason,
-      unfitForMs: this.#elapsed(histories[0]?.unfitAtMs.get(name)) ?? 0,
+      unfitReason,
+      unfitForMs: this.#elapsed(histories[0]?.unfitSinceMs.get(name)) ?? 0,
     };
   }
 
@@ -226,7 +226,7 @@ export class Observer {
       changedAtMs: nowMs,
       isArmed: record.armed,
       armedAtMs: record.armed && oldHistory?.isArmed === false ? nowMs : oldHistory?.armedAtMs,
-      unfitAtMs: oldHistory?.unfitAtMs ?? new Map<string, number>(),
+      unfitSinceMs: oldHistory?.unfitSinceMs ?? new Map<string, number>(),
     };
     this.#histories.set(name, history);
     return history;

@@ -12,7 +12,7 @@ import { planGroup, planPod, replaceStandbyAfterMs } from "./plan.ts";
 
 const copiedAt = "2026-01-01T00:00:00Z";
 // By default, node "a" is the holder (it serves the volume) and node "b" is the standby (it stores the copy). "Armed"
-// means that automatic failover is enabled. A "group" is the volumes that the same pods use. `isHeld` is unrelated to
+// means that automatic failover is enabled. A "group" is the volumes that the same pods use. `isOnHold` is unrelated to
 // the holder: it means that an operation, such as a restore, has put the volume on hold.
 const baseRecord: ReplicaRecord = { ...firstReplicaRecord("a", 0), standby: "b", state: "Protected", armed: true };
 const standbyStatus: CopyStatus = {
@@ -29,8 +29,8 @@ const healthyNode = {
   isCordoned: false,
   lostForMs: undefined,
   unavailableForMs: 0,
-  silentForMs: 0,
-  unfit: undefined,
+  downForMs: 0,
+  unfitReason: undefined,
   unfitForMs: 0,
 };
 const lostNode = { isReady: false, lostForMs: 0 };
@@ -50,13 +50,13 @@ function plannedRecords(records: Record<string, Partial<ReplicaRecord>>, nodes: 
       parameters: { failoverAfterMs: 30_000, maxLossMs: 60_000 },
       unchangedForMs: 0,
       isInUse: true,
-      isHeld: false,
+      isOnHold: false,
       wantedGroup: group,
       ...overrides,
     })),
     nowMs: 0,
     nodes: Object.entries({ a: {}, b: {}, ...nodes }).map(([name, state]) => ({ name, ...healthyNode, ...state })),
-    hasThirdVote: true,
+    hasThreeVoters: true,
     statuses: new Map(
       ["b", "c"].map((node) => [node, new Map(names.map((name) => [name, overrides.status ?? standbyStatus]))]),
     ),
@@ -92,8 +92,8 @@ test("failover requires an armed, Protected volume and a ready standby with a co
 
 test("reports why failover is blocked by a missing third vote or an unusable standby", () => {
   const cases: [Nodes, Partial<Observation>, string][] = [
-    [{}, { hasThirdVote: false }, "witness"],
-    [{ b: { unfit: "a taint" } }, {}, "a taint"],
+    [{}, { hasThreeVoters: false }, "witness"],
+    [{ b: { unfitReason: "a taint" } }, {}, "a taint"],
     [{ b: { isCordoned: true } }, {}, "wherry uncordon b"],
   ];
   for (const [nodes, overrides, reason] of cases) {
@@ -112,8 +112,8 @@ test("a manual promotion fences an armed holder, and starts an epoch above all k
 test("a volume leaves a cordoned node only if it is unused and its pods can run on the standby", () => {
   const a = { isCordoned: true };
   expect(nextRecord({}, { a })).toBeUndefined();
-  expect(nextRecord({}, { a }, { isInUse: false, isHeld: true })).toBeUndefined();
-  expect(nextRecord({}, { a, b: { unfit: "a selector" } }, { isInUse: false })?.state).toBe("Protected");
+  expect(nextRecord({}, { a }, { isInUse: false, isOnHold: true })).toBeUndefined();
+  expect(nextRecord({}, { a, b: { unfitReason: "a selector" } }, { isInUse: false })?.state).toBe("Protected");
   expect(nextRecord({}, { a }, { isInUse: false })?.state).toBe("Switching");
 });
 
@@ -162,7 +162,7 @@ test("does not fail over to a copy that is missing more than maxLoss of writes",
     const recordAfterSilence = (silentForMs: number, idleCopy?: string) =>
       nextRecord(
         { state, copiedAt, idleCopy },
-        { a: { ...lostNode, silentForMs } },
+        { a: { ...lostNode, downForMs: silentForMs } },
         { status, unchangedForMs: 30_000 },
       );
     const nextState = state === "Protected" ? "Fencing" : "Promoting";

@@ -18,7 +18,7 @@ import {
   planRecordUpdate,
   statusesOn,
 } from "./observation.ts";
-import { planLostHolder, planRequestedPromotion, recordFailoverObstacle } from "./plan_failover.ts";
+import { planFailoverBlockedUpdate, planLostHolder, planRequestedPromotion } from "./plan_failover.ts";
 import { remainingPromotionRecords } from "./promotion.ts";
 
 /** A standby that is down or cordoned is replaced after this long, so that a reboot does not cause a full copy. */
@@ -32,15 +32,15 @@ export const replaceUnfitAfterMs = 30_000;
 const forgetFullAfterMs = 3_600_000;
 
 const wait: Plan = { action: "wait" };
-const isFit = (node: NodeState | undefined) => isAvailable(node) && node?.unfit === undefined;
+const isFit = (node: NodeState | undefined) => isAvailable(node) && node?.unfitReason === undefined;
 const withoutSwitching = (state: ReplicaRecord["state"]) => (state === "Switching" ? "Protected" : state);
 
 export function planGroup(observed: Observation): Plan {
   const { members } = observed;
   const changes = members.flatMap(({ record }) => remainingPromotionRecords(record, members));
   if (changes.length > 0) return { action: "write", changes };
-  const plans = [...Map.groupBy(members, ({ record }) => record.holder)].map(([holder, held]) =>
-    planForHolder({ ...observed, holder, held }),
+  const plans = [...Map.groupBy(members, ({ record }) => record.holder)].map(([holder, holderVolumes]) =>
+    planForHolder({ ...observed, holder, holderVolumes }),
   );
   const delays = plans.flatMap((plan) => (plan.action === "wait" ? (plan.forMs ?? []) : []));
   return (
@@ -50,7 +50,7 @@ export function planGroup(observed: Observation): Plan {
 }
 
 function planForHolder(observation: HolderObservation): Plan {
-  const { held: holderVolumes } = observation;
+  const { holderVolumes } = observation;
   const records = holderVolumes.map(({ record }) => record);
   const promotionRequest = records.find(({ requested }) => requested?.action === "promote")?.requested;
   if (promotionRequest !== undefined) return planRequestedPromotion(observation, promotionRequest);
@@ -77,11 +77,11 @@ function planForHolder(observation: HolderObservation): Plan {
  * Updates the `group` field in the records. The group is defined by the pods that use its volumes, and a switchover or
  * failover deletes those pods. So no volume is removed from the group while either is in progress.
  */
-function planGroupUpdate({ members, held }: HolderObservation, isStable: boolean): Plan | undefined {
+function planGroupUpdate({ members, holderVolumes }: HolderObservation, isStable: boolean): Plan | undefined {
   const allNames = groupField(members.map(({ name }) => name));
   const groupOf = ({ wantedGroup }: MemberState) => (isStable ? wantedGroup : allNames);
-  if (held.every((member) => isSameGroup(member.record.group, groupOf(member)))) return undefined;
-  return planRecordUpdate(held, (record, member) => ({
+  if (holderVolumes.every((member) => isSameGroup(member.record.group, groupOf(member)))) return undefined;
+  return planRecordUpdate(holderVolumes, (record, member) => ({
     state: withoutSwitching(record.state),
     ...(!isSameGroup(record.group, groupOf(member)) && { group: groupOf(member), copiedTogether: undefined }),
   }));
@@ -102,24 +102,25 @@ function consolidationNodeOf(observed: Observation): string | undefined {
 }
 
 function planLiveHolder(observation: HolderObservation, holder: NodeState): Plan {
-  const { members, held } = observation;
-  const records = held.map(({ record }) => record);
+  const { members, holderVolumes } = observation;
+  const records = holderVolumes.map(({ record }) => record);
   const requested = records.find((record) => record.requested !== undefined)?.requested;
   const isSwitching = records.some(({ state }) => state === "Switching");
-  const isInUse = held.some((member) => member.isInUse);
+  const isInUse = holderVolumes.some((member) => member.isInUse);
   const isDrained = holder.isCordoned && !isInUse;
   const groupUpdate = planGroupUpdate(observation, isAvailable(holder) && requested === undefined && !isSwitching);
   if (groupUpdate !== undefined) return groupUpdate;
 
   const reject = (reason: string) =>
-    planRecordUpdate(held, ({ state }) => ({ state: withoutSwitching(state), requested: undefined, reason }));
+    planRecordUpdate(holderVolumes, ({ state }) => ({ state: withoutSwitching(state), requested: undefined, reason }));
   if (requested !== undefined) {
     const target = nodeOf(observation, requested.node);
     const isUsable = isAvailable(target) && target?.isServer && target !== holder;
-    const reason = isUsable ? target.unfit : `node ${requested.node} is not a ready, uncordoned server`;
+    const reason = isUsable ? target.unfitReason : `node ${requested.node} is not a ready, uncordoned server`;
     if (reason !== undefined) return reject(reason) ?? wait;
   }
-  const consolidationNode = held.length < members.length && !isInUse ? consolidationNodeOf(observation) : undefined;
+  const consolidationNode =
+    holderVolumes.length < members.length && !isInUse ? consolidationNodeOf(observation) : undefined;
   const target = requested?.node ?? (consolidationNode === holder.name ? undefined : consolidationNode);
   // Before replacing the standby, check that the target can store the copy.
   if (target !== undefined && records.some(({ standby }) => standby !== target)) {
@@ -135,16 +136,16 @@ function planLiveHolder(observation: HolderObservation, holder: NodeState): Plan
   const shouldSwitch =
     (target !== undefined || isDrained) &&
     isFit(standby) &&
-    !held.some(({ isHeld }) => isHeld) &&
+    !holderVolumes.some(({ isOnHold }) => isOnHold) &&
     records.every((record) => record.standby === standbyName && withoutSwitching(record.state) === "Protected");
   // When starting or cancelling a switchover, write the first volume's record before the others, because the holder
   // commits the switchover in that record.
-  if (shouldSwitch) return planRecordUpdate(held, () => ({ state: "Switching", requested })) ?? wait;
-  if (isSwitching) return planRecordUpdate(held, ({ state }) => ({ state: withoutSwitching(state) })) ?? wait;
+  if (shouldSwitch) return planRecordUpdate(holderVolumes, () => ({ state: "Switching", requested })) ?? wait;
+  if (isSwitching) return planRecordUpdate(holderVolumes, ({ state }) => ({ state: withoutSwitching(state) })) ?? wait;
 
   const standbyUpdate =
-    standbyName !== undefined && planRecordUpdate(held, (record) => withStandby(record, standbyName));
-  const next = standbyUpdate || recordFailoverObstacle(observation);
+    standbyName !== undefined && planRecordUpdate(holderVolumes, (record) => withStandby(record, standbyName));
+  const next = standbyUpdate || planFailoverBlockedUpdate(observation);
   if (next !== undefined) return next;
   return target !== undefined || !holder.isReady ? wait : planStandby(observation, standby, isDrained);
 }
@@ -157,11 +158,11 @@ export function withStandby(record: ReplicaRecord, standby: string): ReplicaReco
 
 /** The time until the standby is replaced, or undefined if there is no reason to replace it. */
 function msUntilReplacement(
-  { held, nowMs }: HolderObservation,
+  { holderVolumes, nowMs }: HolderObservation,
   standby: NodeState,
   isDrained: boolean,
 ): number | undefined {
-  const memberWithoutSpace = held.find(
+  const memberWithoutSpace = holderVolumes.find(
     ({ record }) => record.state === "Behind" && record.noSpaceOn?.includes(standby.name),
   );
   if (isFit(standby) && memberWithoutSpace === undefined) return undefined;
@@ -174,9 +175,9 @@ function msUntilReplacement(
 }
 
 function planStandby(observation: HolderObservation, standby: NodeState | undefined, isDrained: boolean): Plan {
-  const { held, holder, nodes, nowMs } = observation;
+  const { holderVolumes, holder, nodes, nowMs } = observation;
   const hasStandby = standby?.isServer === true;
-  const laggingMember = held.find(({ record }) => record.state === "Behind");
+  const laggingMember = holderVolumes.find(({ record }) => record.state === "Behind");
   let isUsable = hasStandby;
   if (
     hasStandby &&
@@ -193,7 +194,7 @@ function planStandby(observation: HolderObservation, standby: NodeState | undefi
   if (forMs === undefined) return wait;
   if (forMs > 0) return { action: "wait", forMs };
 
-  const fullNodes = held.flatMap(({ record }) =>
+  const fullNodes = holderVolumes.flatMap(({ record }) =>
     nowMs - Date.parse(record.since) < forgetFullAfterMs ? (record.noSpaceOn ?? []) : [],
   );
   const otherServers = nodes.filter((node) => node.isServer && node.name !== holder && node !== standby);
@@ -209,11 +210,12 @@ function planStandby(observation: HolderObservation, standby: NodeState | undefi
     const statuses = statusesOn(observation, name);
     if (statuses === undefined) return { action: "query", node: name };
     const problem = whyCannotBeStandby(name, statuses);
-    if (problem === undefined) return planRecordUpdate(held, (record) => withStandby(record, name)) ?? wait;
+    if (problem === undefined) return planRecordUpdate(holderVolumes, (record) => withStandby(record, name)) ?? wait;
     reason = problem;
   }
   const noStandbyPlan =
-    !hasStandby && planRecordUpdate(held, () => ({ state: "Alone", standby: undefined, copiedAt: undefined, reason }));
+    !hasStandby &&
+    planRecordUpdate(holderVolumes, () => ({ state: "Alone", standby: undefined, copiedAt: undefined, reason }));
   return noStandbyPlan || (candidates.length === 0 ? wait : { action: "wait", forMs: 30_000 });
 }
 

@@ -26,36 +26,39 @@ const wait: Plan = { action: "wait" };
  * Returns why the group could not fail over now. It does not check the volumes' replication states, or whether they are
  * armed (have automatic failover enabled).
  */
-function failoverObstacle(observation: HolderObservation): string | undefined {
-  const { members, held, holder, hasThirdVote } = observation;
-  if (!hasThirdVote) return "the cluster has fewer than three votes; add a server or a witness";
+function whyCannotFailOver(observation: HolderObservation): string | undefined {
+  const { members, holderVolumes, holder, hasThreeVoters } = observation;
+  if (!hasThreeVoters) return "the cluster has fewer than three votes; add a server or a witness";
   const withoutAutoFailover = members.filter(({ parameters }) => parameters.failoverAfterMs === undefined);
   if (withoutAutoFailover.length > 0)
     return `the same workload also uses ${titlesOf(withoutAutoFailover)}, whose class has no failoverAfter; its volumes fail over only together`;
   const onOtherHolders = members.filter(({ record }) => record.holder !== holder);
   if (onOtherHolders.length > 0)
     return `the same workload also uses ${titlesOf(onOtherHolders)}, which another node holds; bring them together with "wherry volume move"`;
-  if (held.length > 1 && held.some(({ record }) => record.state === "Protected" && record.copiedTogether !== true))
-    return `${titlesOf(held)} have not been copied at one instant yet; if this persists, upgrade the holder and the standby`;
-  const standby = nodeOf(observation, held[0]?.record.standby);
+  if (
+    holderVolumes.length > 1 &&
+    holderVolumes.some(({ record }) => record.state === "Protected" && record.copiedTogether !== true)
+  )
+    return `${titlesOf(holderVolumes)} have not been copied at one instant yet; if this persists, upgrade the holder and the standby`;
+  const standby = nodeOf(observation, holderVolumes[0]?.record.standby);
   if (standby?.isCordoned) return `the standby is cordoned; run "wherry uncordon ${standby.name}"`;
-  return standby?.unfit;
+  return standby?.unfitReason;
 }
 
-export function recordFailoverObstacle(observation: HolderObservation): Plan | undefined {
-  const obstacle = failoverObstacle(observation);
-  return planRecordUpdate(observation.held, (_, { parameters }) => ({
-    failoverBlocked: parameters.failoverAfterMs === undefined ? undefined : obstacle,
+export function planFailoverBlockedUpdate(observation: HolderObservation): Plan | undefined {
+  const blockedReason = whyCannotFailOver(observation);
+  return planRecordUpdate(observation.holderVolumes, (_, { parameters }) => ({
+    failoverBlocked: parameters.failoverAfterMs === undefined ? undefined : blockedReason,
   }));
 }
 
 export function planLostHolder(observation: HolderObservation): Plan {
-  const { held, holder } = observation;
+  const { holderVolumes, holder } = observation;
   const node = nodeOf(observation, holder);
   // A deleted Node may still be running, so it is fenced like any other.
-  const { lostForMs = 0, silentForMs } = node ?? { lostForMs: Infinity, silentForMs: Infinity };
+  const { lostForMs = 0, downForMs } = node ?? { lostForMs: Infinity, downForMs: Infinity };
   const cancelMovePlan = planRecordUpdate(
-    held,
+    holderVolumes,
     ({ state, requested }) =>
       (state === "Switching" || requested !== undefined) && {
         state: state === "Switching" ? "Protected" : state,
@@ -63,95 +66,105 @@ export function planLostHolder(observation: HolderObservation): Plan {
         reason: `node ${holder} was lost during the move`,
       },
   );
-  const preliminaryPlan = cancelMovePlan ?? recordCopyTime(observation, node?.silentForMs ?? 0);
+  const preliminaryPlan = cancelMovePlan ?? planCopyTimeUpdate(observation, node?.downForMs ?? 0);
   if (preliminaryPlan !== undefined) return preliminaryPlan;
 
-  const isFencing = held.every(({ record }) => record.state === "Fencing");
-  const fencingLeftMs = fencingMs - Math.min(...held.map(({ unchangedForMs }) => unchangedForMs));
+  const isFencing = holderVolumes.every(({ record }) => record.state === "Fencing");
+  const fencingLeftMs = fencingMs - Math.min(...holderVolumes.map(({ unchangedForMs }) => unchangedForMs));
   if (isFencing && fencingLeftMs > 0) return { action: "wait", forMs: fencingLeftMs };
-  if (failoverObstacle(observation) !== undefined) return recordFailoverObstacle(observation) ?? wait;
-  const standby = held[0]?.record.standby;
+  if (whyCannotFailOver(observation) !== undefined) return planFailoverBlockedUpdate(observation) ?? wait;
+  const standby = holderVolumes[0]?.record.standby;
   const isEligible = ({ state, armed, standby: recordStandby }: ReplicaRecord) =>
     (state === "Protected" || state === "Fencing") && armed && recordStandby === standby;
-  if (standby === undefined || !held.every(({ record }) => isEligible(record)))
-    return recordFailoverObstacle(observation) ?? wait;
+  if (standby === undefined || !holderVolumes.every(({ record }) => isEligible(record)))
+    return planFailoverBlockedUpdate(observation) ?? wait;
   if (!isFencing) {
-    const leftMs = Math.max(...held.map(({ parameters }) => parameters.failoverAfterMs ?? 0)) - fencingMs - lostForMs;
-    const clearObstaclePlan = recordFailoverObstacle(observation);
+    const leftMs =
+      Math.max(...holderVolumes.map(({ parameters }) => parameters.failoverAfterMs ?? 0)) - fencingMs - lostForMs;
+    const clearObstaclePlan = planFailoverBlockedUpdate(observation);
     if (clearObstaclePlan !== undefined || leftMs > 0) return clearObstaclePlan ?? { action: "wait", forMs: leftMs };
   }
-  return nodeOf(observation, standby)?.isReady ? planFailover(observation, standby, silentForMs, isFencing) : wait;
+  return nodeOf(observation, standby)?.isReady ? planFailover(observation, standby, downForMs, isFencing) : wait;
 }
 
 /**
  * Records the time of the standby's copy. Regular copying does not write to the cluster store, so the time is recorded
  * only once the holder is lost.
  */
-function recordCopyTime(observation: HolderObservation, silentForMs: number): Plan | undefined {
-  const { held, nowMs } = observation;
+function planCopyTimeUpdate(observation: HolderObservation, downForMs: number): Plan | undefined {
+  const { holderVolumes, nowMs } = observation;
   const lacksCopyTime = ({ state, copiedAt }: ReplicaRecord) => state === "Protected" && copiedAt === undefined;
-  const standby = held.find(({ record }) => lacksCopyTime(record) && record.standby !== undefined)?.record.standby;
+  const standby = holderVolumes.find(({ record }) => lacksCopyTime(record) && record.standby !== undefined)?.record
+    .standby;
   if (standby === undefined) return undefined;
   const found = statusesOn(observation, standby);
   if (found === undefined) return { action: "query", node: standby };
   const statuses = found === "unreachable" ? [] : found;
-  return planRecordUpdate(held, (record, member) => {
-    const ageMs = newestRound(statuses)?.ageMs ?? statuses[held.indexOf(member)]?.ageMs;
-    const copiedAt = formatTime(nowMs - (ageMs ?? member.parameters.maxLossMs + silentForMs));
+  return planRecordUpdate(holderVolumes, (record, member) => {
+    const ageMs = newestRound(statuses)?.ageMs ?? statuses[holderVolumes.indexOf(member)]?.ageMs;
+    const copiedAt = formatTime(nowMs - (ageMs ?? member.parameters.maxLossMs + downForMs));
     return lacksCopyTime(record) && record.standby === standby && { copiedAt };
   });
 }
 
 /** Checks the standby's copy. Then starts fencing or, if fencing is complete, promotes the standby. */
-function planFailover(observation: HolderObservation, standby: string, silentForMs: number, isFenced: boolean): Plan {
-  const { held, holder, nowMs } = observation;
+function planFailover(observation: HolderObservation, standby: string, downForMs: number, isFenced: boolean): Plan {
+  const { holderVolumes, holder, nowMs } = observation;
   const statuses = statusesOn(observation, standby);
   if (statuses === undefined) return { action: "query", node: standby };
   if (statuses === "unreachable") return { action: "wait", forMs: retryMs };
-  const epochAt = (index: number) => held[index]?.record.epoch ?? 0;
+  const epochAt = (index: number) => holderVolumes[index]?.record.epoch ?? 0;
   // If the standby's pool contradicts the record, wait, because the standby records the conflict itself.
   if (statuses.some(({ hasData, epoch = 0 }, index) => hasData || epoch > epochAt(index)))
     return { action: "wait", forMs: retryMs };
   const markBehind = (reason: string, copiedAt?: string) =>
-    planRecordUpdate(held, () => ({ state: "Behind", reason, copiedAt })) ?? wait;
+    planRecordUpdate(holderVolumes, () => ({ state: "Behind", reason, copiedAt })) ?? wait;
   if (statuses.some(({ epoch, copies }, index) => epoch !== epochAt(index) || copies.length === 0))
     return markBehind(`node ${standby} has lost its copy`);
   const round = newestRound(statuses);
-  if (round === undefined) return markBehind(`node ${standby} has no copies of ${titlesOf(held)} from one instant`);
+  if (round === undefined)
+    return markBehind(`node ${standby} has no copies of ${titlesOf(holderVolumes)} from one instant`);
 
   // If nothing was written since the copy, no data is lost, even if the copy's reported age is high after a restart of
   // the standby.
-  const isIdle = held.every(({ record }, index) => record.idleCopy === round.snapshots[index]);
-  const lossMs = isIdle ? 0 : round.ageMs - silentForMs;
-  const maxLossMs = Math.min(...held.map(({ parameters }) => parameters.maxLossMs));
+  const isIdle = holderVolumes.every(({ record }, index) => record.idleCopy === round.snapshots[index]);
+  const lossMs = isIdle ? 0 : round.ageMs - downForMs;
+  const maxLossMs = Math.min(...holderVolumes.map(({ parameters }) => parameters.maxLossMs));
   if (lossMs > maxLossMs)
     return markBehind(
       `the copy on node ${standby} may lack ${humanDuration(lossMs)} of writes, but maxLoss is ${humanDuration(maxLossMs)}. Start node ${holder}, or accept the loss with "wherry volume promote"`,
       formatTime(nowMs - round.ageMs),
     );
   if (!isFenced)
-    return planRecordUpdate(held, () => ({ state: "Fencing", reason: `node ${holder} is unreachable` })) ?? wait;
+    return (
+      planRecordUpdate(holderVolumes, () => ({ state: "Fencing", reason: `node ${holder} is unreachable` })) ?? wait
+    );
   // For a single volume, do not choose a snapshot, so that the standby uses its newest copy, even one that arrives
   // later.
-  const snapshots = held.length > 1 ? round.snapshots : [];
-  return { action: "write", changes: promotionRecords(held, standby, { kind: "automatic", nowMs, snapshots }) };
+  const snapshots = holderVolumes.length > 1 ? round.snapshots : [];
+  return {
+    action: "write",
+    changes: promotionRecords(holderVolumes, standby, { kind: "automatic", nowMs, snapshots }),
+  };
 }
 
 export function planRequestedPromotion(
   observation: HolderObservation,
   request: NonNullable<ReplicaRecord["requested"]>,
 ): Plan {
-  const { members, held, nowMs } = observation;
+  const { members, holderVolumes, nowMs } = observation;
   const { node, snapshot, afterEpoch = 0, allowMixed = false } = request;
   const statuses = statusesOn(observation, node);
   if (statuses === undefined) return { action: "query", node };
   if (statuses === "unreachable") return { action: "wait", forMs: retryMs };
   const { sources, isOneInstant } = sourcesOn(statuses, snapshot);
-  const movingVolumes = held.filter((_, index) => sources[index] !== undefined);
-  if (movingVolumes.length === 0 || !(allowMixed || (isOneInstant && held.length === members.length))) {
+  const movingVolumes = holderVolumes.filter((_, index) => sources[index] !== undefined);
+  if (movingVolumes.length === 0 || !(allowMixed || (isOneInstant && holderVolumes.length === members.length))) {
     const reason = `node ${node} has no copy of ${titlesOf(members)}${members.length > 1 ? " from one instant" : ""}`;
     const cancel = ({ state }: ReplicaRecord) => (state === "Fencing" ? "Behind" : state);
-    return planRecordUpdate(held, (record) => ({ state: cancel(record), requested: undefined, reason })) ?? wait;
+    return (
+      planRecordUpdate(holderVolumes, (record) => ({ state: cancel(record), requested: undefined, reason })) ?? wait
+    );
   }
 
   const armedVolumes = movingVolumes.filter(({ record }) => record.armed);

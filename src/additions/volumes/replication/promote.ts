@@ -31,7 +31,7 @@ export interface Promotion {
    */
   readonly members: readonly (Member & { readonly source: Source })[];
   /** Describes the risk that the user accepted with `allowMixed`. Undefined if there is none. */
-  readonly mixing: string | undefined;
+  readonly mixingRisk: string | undefined;
   readonly holderResponds: boolean;
   /** The highest epoch found on any node or record. The epoch increases with each change of the holder. */
   readonly highestEpoch: number;
@@ -114,7 +114,7 @@ export async function preparePromotion(
     members: membersOnHolder.flatMap((member, index) =>
       sources[index] === undefined ? [] : { ...member, source: sources[index] },
     ),
-    mixing: mixingRisk,
+    mixingRisk,
     holderResponds: statusesByVolume.some((byNode) => byNode.has(record.holder)),
     highestEpoch: Math.max(...membersOnHolder.map((member) => member.record.epoch), ...epochs),
   };
@@ -145,12 +145,18 @@ export async function alreadyPromotedTo(
  * `preparePromotion`.
  */
 export async function promote(reader: RecordReader, promotion: Promotion, options: WaitOptions = {}): Promise<void> {
-  const { node, members, mixing, highestEpoch: afterEpoch } = promotion;
+  const { node, members, mixingRisk, highestEpoch: afterEpoch } = promotion;
   // The first request promotes all volumes of the group. The later requests matter only if the leader runs an older
   // Wherry release.
   for (const [index, { name, source, record: before }] of members.entries()) {
     const snapshot = source.kind === "kept" ? source.snapshot : undefined;
-    const request = { node, action: "promote", afterEpoch, snapshot, allowMixed: mixing ? true : undefined } as const;
+    const request = {
+      node,
+      action: "promote",
+      afterEpoch,
+      snapshot,
+      allowMixed: mixingRisk ? true : undefined,
+    } as const;
     const updatedRecord = await changeRecord(reader.client, name, reader.clock.now(), (record) => {
       if (record.epoch === before.epoch && record.holder === before.holder) return { ...record, requested: request };
       return index > 0 && record.epoch > before.epoch ? record : undefined;

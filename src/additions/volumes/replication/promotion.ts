@@ -86,13 +86,13 @@ export interface Sources {
 
 /**
  * Returns the data that each volume would use if it were promoted on a node. `statuses` are from that node, and
- * `chosen` is the name of a preserved ("kept") snapshot that the user selected, if any.
+ * `chosenSnapshot` is the name of a preserved ("kept") snapshot that the user selected, if any.
  */
-export function sourcesOn(statuses: readonly CopyStatus[], chosen: string | undefined): Sources {
+export function sourcesOn(statuses: readonly CopyStatus[], chosenSnapshot: string | undefined): Sources {
   // A round is a set of copies that were taken at the same instant.
   const commonRound = newestRound(statuses);
   const sources = statuses.map((status, index): Source | undefined => {
-    const kept = status.kept.find(({ name }) => name === chosen);
+    const kept = status.kept.find(({ name }) => name === chosenSnapshot);
     if (kept !== undefined) return { kind: "kept", snapshot: kept.name, createdAtMs: kept.createdAtMs };
     if (status.hasData) return { kind: "data", epoch: status.epoch };
     const volumeRound = commonRound ?? newestRound([status]);
@@ -103,6 +103,6 @@ export function sourcesOn(statuses: readonly CopyStatus[], chosen: string | unde
   });
   const areAll = (kind: Source["kind"]) => sources.every((source) => source?.kind === kind);
   const isOneInstant =
-    chosen === undefined ? areAll("data") || (areAll("copy") && commonRound !== undefined) : areAll("kept");
+    chosenSnapshot === undefined ? areAll("data") || (areAll("copy") && commonRound !== undefined) : areAll("kept");
   return { sources, isOneInstant };
 }

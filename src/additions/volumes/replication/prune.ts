@@ -5,7 +5,7 @@ import { type Copy, copiesOf, keptCopyName } from "./snapshot_names.ts";
 
 export interface PruneOptions {
   /** The names of the copies that must not be deleted. */
-  readonly except: readonly (string | undefined)[];
+  readonly namesToKeep: readonly (string | undefined)[];
   /** The time of the newer data that replaces the deleted copies. */
   readonly replacedAtMs: number;
   /** Whether the newer data is known to be derived from the copy. */
@@ -19,16 +19,16 @@ export interface PruneOptions {
 export async function pruneCopies(
   { pool, log }: Pick<NodeContext, "pool" | "log">,
   volume: string,
-  { except, replacedAtMs, descendsFrom }: PruneOptions,
+  { namesToKeep, replacedAtMs, descendsFrom }: PruneOptions,
 ): Promise<void> {
   for (const copy of await copiesOf(pool, volume)) {
-    if (except.includes(copy.name)) continue;
+    if (namesToKeep.includes(copy.name)) continue;
     const reason = whyKeep({
       target: { timeMs: copy.takenAtMs, isGood: true },
-      remaining: [],
+      remainingCopies: [],
       // Epoch 0 marks the snapshot that a node takes of its own data after handing the volume over. It is always
       // redundant, because it duplicates the snapshot that the new node received.
-      replacement: { timeMs: replacedAtMs, isGood: true, descends: copy.epoch === 0 || descendsFrom(copy) },
+      replacement: { timeMs: replacedAtMs, isGood: true, isDerivedFromTarget: copy.epoch === 0 || descendsFrom(copy) },
     });
     if (reason === undefined) {
       await pool.deleteSnapshot(volume, copy.name);

@@ -65,7 +65,7 @@ export class Receiver {
     this.#confirmedAtMs.set(volume, new Map([...earlierConfirmations, [snapshot.id, atMs]]));
     if (isFencing || copies.every(({ name }) => name === snapshot.name)) return;
     await pruneCopies(this.#context, volume, {
-      except: [snapshot.name, request.retain],
+      namesToKeep: [snapshot.name, request.retain],
       replacedAtMs: clock.now() - request.ageMs,
       descendsFrom: (copy) => isAncestor(copy, request, wasPresent),
     });

@@ -36,10 +36,10 @@ async function keptSnapshotName({ pool, clock }: NodeContext, { name, record }: 
 }
 
 /** Deletes the copies that the node's own data descends from. */
-async function pruneAncestorCopies(context: NodeContext, name: string, except: string | undefined): Promise<void> {
+async function pruneAncestorCopies(context: NodeContext, name: string, nameToKeep: string | undefined): Promise<void> {
   const { pool, clock } = context;
   const lineage = await readLineage(pool, name, await copiesOf(pool, name));
-  const pruneOptions = { except: [except], replacedAtMs: clock.now() };
+  const pruneOptions = { namesToKeep: [nameToKeep], replacedAtMs: clock.now() };
   await pruneCopies(context, name, { ...pruneOptions, descendsFrom: (copy) => descendsFrom(lineage, copy) });
 }
 
@@ -140,17 +140,17 @@ export async function stepDown(context: NodeContext, member: Member): Promise<bo
     const commonSnapshot = (source ?? copies.at(-2) ?? copies.at(-1))?.name;
     await pruneAncestorCopies(context, name, commonSnapshot);
     if (kind === "switchover" && from === nodeName && source && !(await pool.hasChangedSince(name, source.name))) {
-      await pool.retire(name, copyName(0, clock.now()));
+      await pool.convertDataToSnapshot(name, copyName(0, clock.now()));
       await pruneAncestorCopies(context, name, commonSnapshot);
     } else {
       const keepAs = await keptSnapshotName(context, member);
-      await pool.retire(name, keepAs);
+      await pool.convertDataToSnapshot(name, keepAs);
       const fields = { volume: name, holder: record.holder, path: pool.snapshotPath(name, keepAs) };
       log.warn("another node has taken over a volume; this node's data is kept", fields);
     }
   } else if (kind === "chosen" && snapshot?.startsWith(snapshotPrefixes.kept)) {
     // The user chose older data, so preserve every copy. They may be all that is left of the former holder's data.
-    await pruneCopies(context, name, { except: [], replacedAtMs: clock.now(), descendsFrom: () => false });
+    await pruneCopies(context, name, { namesToKeep: [], replacedAtMs: clock.now(), descendsFrom: () => false });
   }
   // Update the marker last, because a node that is not the holder would count as a conflict if it had live data with
   // the current marker.
@@ -173,7 +173,7 @@ export async function leaveStandby(context: NodeContext, { name, record }: Membe
   );
   if (!holder || !standby || !holder.hasData || standby.ageMs === undefined) return false;
   await pruneCopies(context, name, {
-    except: [],
+    namesToKeep: [],
     replacedAtMs: context.clock.now() - standby.ageMs,
     descendsFrom: (copy) =>
       holder.lineage === undefined

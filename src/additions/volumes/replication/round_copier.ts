@@ -27,27 +27,27 @@ interface VolumeState {
   readonly volume: string;
   readonly epoch: number;
   /** The volume's replication snapshots on this node, oldest first. */
-  local: readonly Copy[];
+  localCopies: readonly Copy[];
   /** The snapshots that the volume's data descends from. */
   lineage: Lineage;
   /** The newest copy that both nodes have. */
   parent?: Copy | undefined;
   /** The copy that the standby must keep until the next round is complete. */
-  retain?: string | undefined;
+  copyToRetain?: string | undefined;
   /** The time of the last snapshot that this process added to the lineage. */
-  extendedToMs?: number;
+  lastLineageSnapshotMs?: number;
   /** The number of consecutive incremental transfers that the standby has rejected. After two, a full copy is sent. */
   rejectedIncrements: number;
 }
 
 export class RoundCopier {
   /** The last round that the standby has stored completely. */
-  confirmed: ConfirmedRound | undefined;
+  confirmedRound: ConfirmedRound | undefined;
   /**
    * Whether the standby keeps all snapshots of one round until the next round is complete. A standby on an older Wherry
    * release keeps only the newest snapshot of each volume.
    */
-  keepsRounds = false;
+  standbyKeepsRounds = false;
   readonly #context: NodeContext;
   readonly #standby: string;
   readonly #volumeStates: readonly VolumeState[];
@@ -56,7 +56,12 @@ export class RoundCopier {
   constructor(context: NodeContext, volumes: readonly { volume: string; epoch: number }[], standby: string) {
     this.#context = context;
     this.#standby = standby;
-    this.#volumeStates = volumes.map((each) => ({ ...each, local: [], lineage: { spans: [] }, rejectedIncrements: 0 }));
+    this.#volumeStates = volumes.map((each) => ({
+      ...each,
+      localCopies: [],
+      lineage: { spans: [] },
+      rejectedIncrements: 0,
+    }));
   }
 
   /**
@@ -66,11 +71,11 @@ export class RoundCopier {
   async run(isBlockedByRestore: () => boolean, signal: AbortSignal): Promise<ConfirmedRound> {
     const { clock } = this.#context;
     const states = this.#volumeStates;
-    const wasStandbyStateKnown = this.#isStandbyStateKnown && (this.keepsRounds || states.length === 1);
+    const wasStandbyStateKnown = this.#isStandbyStateKnown && (this.standbyKeepsRounds || states.length === 1);
     this.#isStandbyStateKnown = false;
     for (const state of states) await this.#load(state);
     // Query the standby before taking snapshots, so that nothing is written while the standby is down.
-    if (!wasStandbyStateKnown || states.some(({ local, parent }) => local.at(-1)?.id !== parent?.id))
+    if (!wasStandbyStateKnown || states.some(({ localCopies, parent }) => localCopies.at(-1)?.id !== parent?.id))
       await this.#compareWithStandby();
 
     const atMs = clock.monotonicMs();
@@ -87,13 +92,14 @@ export class RoundCopier {
     checkNotBlocked();
     for (const [index, state] of states.entries()) await this.#send(state, copies[index], atMs, signal);
 
-    this.confirmed = { copies, atMs };
+    this.confirmedRound = { copies, atMs };
     this.#isStandbyStateKnown = true;
     for (const [index, state] of states.entries()) {
-      [state.parent, state.retain] = [copies[index], copies[index]?.name];
-      if (state.local.some(({ name }) => name !== state.retain)) await this.#prune(state, [state.retain]);
+      [state.parent, state.copyToRetain] = [copies[index], copies[index]?.name];
+      if (state.localCopies.some(({ name }) => name !== state.copyToRetain))
+        await this.#prune(state, [state.copyToRetain]);
     }
-    return this.confirmed;
+    return this.confirmedRound;
   }
 
   async #load(state: VolumeState): Promise<void> {
@@ -102,23 +108,23 @@ export class RoundCopier {
     if (!(await pool.hasData(volume)))
       throw new Error(`node ${nodeName} has lost the data; to use the copy, run "wherry volume promote ${volume}"`);
     await ensureEpochMarker(this.#context, volume, state.epoch);
-    state.local = await copiesOf(pool, volume);
-    state.lineage = await readLineage(pool, volume, state.local);
+    state.localCopies = await copiesOf(pool, volume);
+    state.lineage = await readLineage(pool, volume, state.localCopies);
   }
 
   async #compareWithStandby(): Promise<void> {
     const states = this.#volumeStates;
     const volumes = states.map(({ volume }) => volume);
     const statuses = await readGroupStatus(this.#context, this.#standby, volumes);
-    this.keepsRounds = statuses.every(({ lineage }) => lineage !== undefined);
+    this.standbyKeepsRounds = statuses.every(({ lineage }) => lineage !== undefined);
     // Ignore volumes without a copy, which have just joined the group.
     const completeRoundSnapshots = newestRound(statuses.filter(({ copies }) => copies.length > 0))?.snapshots ?? [];
     for (const [index, state] of states.entries()) {
       const standbyCopies: CopyStatus["copies"] = statuses[index]?.copies ?? [];
       const conflict = describeNewerCopy(state, this.#standby, standbyCopies);
       if (conflict !== undefined) throw new OlderDataError(conflict);
-      state.parent = state.local.findLast(({ id }) => standbyCopies.some((copy) => copy.id === id));
-      state.retain = (
+      state.parent = state.localCopies.findLast(({ id }) => standbyCopies.some((copy) => copy.id === id));
+      state.copyToRetain = (
         standbyCopies.findLast(({ name }) => completeRoundSnapshots.includes(name)) ?? standbyCopies[0]
       )?.name;
     }
@@ -127,8 +133,8 @@ export class RoundCopier {
   /** Returns the newest snapshots if they belong to one round and nothing has been written since. */
   async #unchangedCopies(): Promise<Copy[] | undefined> {
     const copies: Copy[] = [];
-    for (const { volume, epoch, local, lineage } of this.#volumeStates) {
-      const copy = local.at(-1);
+    for (const { volume, epoch, localCopies, lineage } of this.#volumeStates) {
+      const copy = localCopies.at(-1);
       if (copy?.epoch !== epoch || !descendsFrom(lineage, copy)) return undefined;
       const round = roundOf(copy.name);
       if (this.#volumeStates.length > 1 && (round === undefined || round !== roundOf((copies[0] ?? copy).name)))
@@ -142,22 +148,22 @@ export class RoundCopier {
   async #snapshot(): Promise<Copy[]> {
     const { pool } = this.#context;
     const states = this.#volumeStates;
-    const times = states.flatMap(({ local, lineage }) => [
-      local.at(-1)?.takenAtMs ?? 0,
+    const times = states.flatMap(({ localCopies, lineage }) => [
+      localCopies.at(-1)?.takenAtMs ?? 0,
       lineage.spans.at(-1)?.toMs ?? 0,
     ]);
-    const takenAtMs = this.#context.roundTime(Math.max(...times));
+    const takenAtMs = this.#context.nextRoundTimeMs(Math.max(...times));
     // Write the lineage before taking the snapshots, so that no snapshot is ever missing from it.
     for (const state of states) {
-      state.lineage = withSnapshot(state.lineage, { epoch: state.epoch, takenAtMs }, state.extendedToMs);
+      state.lineage = withSnapshot(state.lineage, { epoch: state.epoch, takenAtMs }, state.lastLineageSnapshotMs);
       await writeLineage(pool, state.volume, state.lineage);
-      state.extendedToMs = takenAtMs;
+      state.lastLineageSnapshotMs = takenAtMs;
     }
     const snapshots = await this.#context.snapshotTogether(
       states.map(({ volume, epoch }) => ({ volume, name: copyName(epoch, takenAtMs, states.length > 1) })),
     );
     for (const [index, state] of states.entries())
-      if (state.local.length > 1) await this.#prune(state, [snapshots[index]?.name, state.parent?.name]);
+      if (state.localCopies.length > 1) await this.#prune(state, [snapshots[index]?.name, state.parent?.name]);
     return snapshots.map((snapshot, index) => ({ ...snapshot, epoch: states[index]?.epoch ?? 0, takenAtMs }));
   }
 
@@ -175,7 +181,7 @@ export class RoundCopier {
       ageMs: clock.monotonicMs() - atMs,
       lineage,
       // The last volume completes the round, so the standby need not retain its earlier copy.
-      retain: state === this.#volumeStates.at(-1) ? undefined : state.retain,
+      retain: state === this.#volumeStates.at(-1) ? undefined : state.copyToRetain,
     };
     try {
       await caller.call(this.#standby, syncCopy, request, { signal });
@@ -186,8 +192,8 @@ export class RoundCopier {
     state.rejectedIncrements = 0;
   }
 
-  #prune({ volume, lineage }: VolumeState, except: readonly (string | undefined)[]): Promise<void> {
-    const pruneOptions = { except, replacedAtMs: this.#context.clock.now() };
+  #prune({ volume, lineage }: VolumeState, namesToKeep: readonly (string | undefined)[]): Promise<void> {
+    const pruneOptions = { namesToKeep, replacedAtMs: this.#context.clock.now() };
     return pruneCopies(this.#context, volume, { ...pruneOptions, descendsFrom: (copy) => descendsFrom(lineage, copy) });
   }
 }

@@ -72,18 +72,18 @@ export class Sender {
     this.#startedAtMs = context.clock.monotonicMs();
   }
 
-  isFor(members: readonly Member[]): boolean {
+  hasSameRoles(members: readonly Member[]): boolean {
     return rolesOf(members) === rolesOf(this.#members);
   }
 
   /** Whether this process has delivered a round that is younger than `maxLoss`. */
   get isFresh(): boolean {
-    return this.#copier.confirmed !== undefined && this.#untilBehindMs() > 0;
+    return this.#copier.confirmedRound !== undefined && this.#msUntilBehind() > 0;
   }
 
   /** True if the copy is older than `maxLoss`, but the stored record may still be Protected. */
   isOverdue(record: ReplicaRecord): boolean {
-    return isProtected(record) && !this.#isBehindCommitted && this.#untilBehindMs() + commitMarginMs <= 0;
+    return isProtected(record) && !this.#isBehindCommitted && this.#msUntilBehind() + commitMarginMs <= 0;
   }
 
   /** Makes the next call to `step` start a round immediately. */
@@ -99,11 +99,11 @@ export class Sender {
     if (isFinalRound || clock.monotonicMs() >= this.#dueAtMs) await this.#attemptRound(members, isFinalRound, signal);
     const isRecordedAsProtected = anyProtected(members) && !signal.aborted;
     const hasCopyTime = members.every(({ record }) => record.copiedAt !== undefined);
-    if (isRecordedAsProtected && this.#untilBehindMs() <= 0) await this.#recordBehind(this.#lastError);
-    else if (isRecordedAsProtected && !hasCopyTime && this.#untilStalledMs() <= 0) await this.#recordStall();
+    if (isRecordedAsProtected && this.#msUntilBehind() <= 0) await this.#recordBehind(this.#lastError);
+    else if (isRecordedAsProtected && !hasCopyTime && this.#msUntilStalled() <= 0) await this.#recordStall();
     if (isSwitching) return stopPollMs;
     const deadlines = isRecordedAsProtected
-      ? [this.#untilBehindMs(), this.#untilStalledMs()].filter((ms) => ms > 0)
+      ? [this.#msUntilBehind(), this.#msUntilStalled()].filter((ms) => ms > 0)
       : [];
     return Math.max(1, Math.min(this.#dueAtMs - clock.monotonicMs(), ...deadlines));
   }
@@ -112,20 +112,22 @@ export class Sender {
    * Returns the time until the volumes must be marked Behind. After a restart the copy's age is unknown, so the first
    * round must complete within one copy interval.
    */
-  #untilBehindMs(): number {
-    const { confirmed } = this.#copier;
+  #msUntilBehind(): number {
+    const { confirmedRound } = this.#copier;
     const deadlineMs =
-      confirmed === undefined ? this.#startedAtMs + copyIntervalMs : confirmed.atMs + this.#maxLossMs - commitMarginMs;
+      confirmedRound === undefined
+        ? this.#startedAtMs + copyIntervalMs
+        : confirmedRound.atMs + this.#maxLossMs - commitMarginMs;
     return deadlineMs - this.#context.clock.monotonicMs();
   }
 
-  #untilStalledMs(): number {
-    return (this.#copier.confirmed?.atMs ?? this.#startedAtMs) + stallMs - this.#context.clock.monotonicMs();
+  #msUntilStalled(): number {
+    return (this.#copier.confirmedRound?.atMs ?? this.#startedAtMs) + stallMs - this.#context.clock.monotonicMs();
   }
 
   #confirmedAt(): string | undefined {
-    const [{ clock }, { confirmed }] = [this.#context, this.#copier];
-    return confirmed && formatTime(clock.now() - (clock.monotonicMs() - confirmed.atMs));
+    const [{ clock }, { confirmedRound }] = [this.#context, this.#copier];
+    return confirmedRound && formatTime(clock.now() - (clock.monotonicMs() - confirmedRound.atMs));
   }
 
   async #isUnused(): Promise<boolean> {
@@ -142,8 +144,8 @@ export class Sender {
         if (anyProtected(members)) write().catch(() => undefined);
       });
     const statusTimers = [
-      scheduleStatusWrite(this.#untilBehindMs(), () => this.#recordBehind(tooSlowReason)),
-      scheduleStatusWrite(this.#untilStalledMs(), () => this.#recordStall()),
+      scheduleStatusWrite(this.#msUntilBehind(), () => this.#recordBehind(tooSlowReason)),
+      scheduleStatusWrite(this.#msUntilStalled(), () => this.#recordStall()),
     ];
     let round: ConfirmedRound;
     let nestedSubvolumeProblem: string | undefined;
@@ -158,7 +160,7 @@ export class Sender {
     }
     [this.#failures, this.#failedTransfers, this.#isStandbyFull, this.#lastError] = [0, 0, false, tooSlowReason];
     if (nestedSubvolumeProblem !== undefined) return this.#recordBehind(nestedSubvolumeProblem, members);
-    if (this.#untilBehindMs() <= 0) return;
+    if (this.#msUntilBehind() <= 0) return;
     await (isFinalRound ? this.#handOver(round) : this.#recordProtected(members, round));
   }
 
@@ -201,8 +203,8 @@ export class Sender {
       // `maxLoss`. Before that, the timestamp in its name shows that it is recent enough.
       const isIdle = copy !== undefined && nowMs - copy.takenAtMs > this.#maxLossMs - commitMarginMs;
       return {
-        copiedAt: this.#untilStalledMs() > 0 ? undefined : this.#confirmedAt(),
-        copiedTogether: (group?.length === members.length && this.#copier.keepsRounds) || undefined,
+        copiedAt: this.#msUntilStalled() > 0 ? undefined : this.#confirmedAt(),
+        copiedTogether: (group?.length === members.length && this.#copier.standbyKeepsRounds) || undefined,
         idleCopy: isIdle && replicationParameters(volume).failoverAfterMs !== undefined ? copy.name : undefined,
       };
     };

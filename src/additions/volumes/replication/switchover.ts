@@ -83,7 +83,7 @@ export interface MoveOptions extends WaitOptions {
   readonly force?: boolean | undefined;
 }
 
-async function moveObstacle(
+async function whyCannotMove(
   client: Client,
   volume: Observed<PersistentVolume>,
   { force = false }: MoveOptions,
@@ -91,8 +91,8 @@ async function moveObstacle(
   const hold = holdOf(volume);
   if (hold !== undefined) return describeHold(hold);
   for (const pod of await podsOfVolume(client, volume)) {
-    const obstacle = whyNotStoppable(pod, volume.spec.claimRef?.name ?? "", force);
-    if (obstacle !== undefined) return obstacle;
+    const problem = whyNotStoppable(pod, volume.spec.claimRef?.name ?? "", force);
+    if (problem !== undefined) return problem;
     if (needsRecreating(pod) && !force)
       return `pod "${keyOf(pod)}" has no controller to re-create it. Delete it first, and create it again afterwards`;
   }
@@ -118,8 +118,8 @@ export async function switchOver(
   await checkServer(client, volumeName, toNode);
   for (const { name, volume, record } of membersToMove) {
     checkMovable(name, record);
-    const obstacle = await moveObstacle(client, volume, options);
-    if (obstacle !== undefined) throw new Error(`cannot move volume ${name}: ${obstacle}`);
+    const problem = await whyCannotMove(client, volume, options);
+    if (problem !== undefined) throw new Error(`cannot move volume ${name}: ${problem}`);
   }
   const placementProblem = await whyCannotRunOn(reader, group, toNode);
   if (placementProblem !== undefined) throw new Error(`cannot move volume ${volumeName}: ${placementProblem}`);

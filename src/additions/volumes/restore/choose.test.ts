@@ -10,7 +10,7 @@ const backupOnDay = (day: number, owner = "") => `wherry-2026110${day}T030000Z${
 const choose = (files: string[], clusters: Record<string, string>, clusterUid?: string, at?: string) =>
   chooseBackup(
     { source: "/b", files, atMs: at === undefined ? undefined : Date.parse(at), clusterUid },
-    { clusterOf: async (name) => clusters[name] },
+    { clusterUidOf: async (name) => clusters[name] },
   );
 const scheduledBackup = (day: number, cluster: string) =>
   backupOnDay(day, `-${ownerOf(cluster, "", "").cluster}-bbbbbbbb`);
@@ -31,8 +31,8 @@ test("chooses a running cluster's own backup over newer backups of other cluster
   const clusters = { [backupOnDay(1)]: "b", [backupOnDay(2)]: "a", [backupOnDay(4)]: "b" };
   expect(await choose(files, clusters, "a")).toEqual({
     name: backupOnDay(2),
-    foreign: [backupOnDay(4), scheduledBackup(3, "b")],
-    locked: [backupOnDay(5)],
+    otherClusterArchives: [backupOnDay(4), scheduledBackup(3, "b")],
+    undecryptableArchives: [backupOnDay(5)],
   });
   await expect(choose(files, clusters, "a", "2026-11-01T12:00:00Z")).rejects.toThrow("oldest is from 2026-11-02");
   await expect(choose(files, clusters, "c")).rejects.toThrow("several clusters, and none of this cluster");

@@ -7,15 +7,15 @@ import { type BackupName, ownerOf, parseBackupName } from "../../backup/names.ts
 /** Reads an archive to find out which cluster wrote it. Used if the file name does not identify the cluster. */
 export interface ArchiveReader {
   /** Returns the cluster's UID, or undefined if the archive is encrypted with a different key. */
-  clusterOf(name: string): Promise<string | undefined>;
+  clusterUidOf(name: string): Promise<string | undefined>;
 }
 
 export interface BackupChoice {
   readonly name: string;
   /** Newer archives that were skipped because they belong to another cluster. */
-  readonly foreign: readonly string[];
+  readonly otherClusterArchives: readonly string[];
   /** Newer archives that were skipped because they are encrypted with a different key. */
-  readonly locked: readonly string[];
+  readonly undecryptableArchives: readonly string[];
 }
 
 export interface BackupQuery {
@@ -58,7 +58,7 @@ export async function chooseBackup(query: BackupQuery, reader: ArchiveReader): P
   const undecryptableNames = new Set<string>();
   const tagOf = async (name: string) => {
     if (tags.has(name) || undecryptableNames.has(name)) return tags.get(name);
-    const uid = await reader.clusterOf(name);
+    const uid = await reader.clusterUidOf(name);
     if (uid === undefined) undecryptableNames.add(name);
     else tags.set(name, clusterTagOf(uid));
     return tags.get(name);
@@ -71,8 +71,8 @@ export async function chooseBackup(query: BackupQuery, reader: ArchiveReader): P
       const newerNames = candidates.slice(0, index).map((each) => each.name);
       return {
         name,
-        foreign: newerNames.filter((each) => tags.has(each)),
-        locked: newerNames.filter((each) => !tags.has(each)),
+        otherClusterArchives: newerNames.filter((each) => tags.has(each)),
+        undecryptableArchives: newerNames.filter((each) => !tags.has(each)),
       };
     }
     for (const laterBackup of backups.filter((each) => !isEarlyEnough(each)).reverse())
@@ -83,7 +83,7 @@ export async function chooseBackup(query: BackupQuery, reader: ArchiveReader): P
       `${source} has backups of several clusters${clusterUid === undefined ? "" : ", and none of this cluster"}. Name the file to restore: wherry backup list ${source} shows them`,
     );
   // The newest archive may be encrypted with another key. The caller gets that error when it reads the archive.
-  return { name: newest.name, foreign: [], locked: [] };
+  return { name: newest.name, otherClusterArchives: [], undecryptableArchives: [] };
 }
 
 const clusterTagOf = (clusterUid: string): string => ownerOf(clusterUid, "", "").cluster;

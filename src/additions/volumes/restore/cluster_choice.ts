@@ -36,7 +36,7 @@ export function chooseClusterData(input: InventoryInput, contents: BackupContent
   for (const { id: group, items: members } of groupsOf(
     items.filter((item) => isNodeLocalVolume(item) || isBackedUpPath(item)),
   )) {
-    const { chosen, missing } = contents.group(members);
+    const { chosen, missing } = contents.chooseForGroup(members);
     for (const { id, title, namespace = "", node, volume, path, excludes: defaultExcludes } of members) {
       const { snapshot, backup, time, warnings = [], excludes = defaultExcludes } = chosen.get(id) ?? {};
       const oldNode = node ?? snapshot?.label.node;

@@ -56,14 +56,14 @@ export interface GroupContext extends VolumeCluster {
   readonly takeover: Takeover;
   readonly signal: AbortSignal;
   /** Returns `wanted`, or the node that replaces it. Throws if that node is not ready. */
-  readyNode(wanted: string): Promise<string>;
+  resolveReadyNode(wanted: string): Promise<string>;
   /**
    * Records durably that the item's restore is about to be committed on `node`. After a crash, data found there is then
    * known to come from the backup.
    */
-  begin(item: string, node: string): Promise<void>;
-  begunOn(item: string): string | undefined;
-  hasBegun(item: string): boolean;
+  recordCommitStart(item: string, node: string): Promise<void>;
+  commitNodeOf(item: string): string | undefined;
+  hasCommitStarted(item: string): boolean;
 }
 
 /**
@@ -92,7 +92,7 @@ interface Member {
    * start without the data anyway.
    */
   leaveWithoutData(): Promise<void>;
-  release(): Promise<void>;
+  releaseHold(): Promise<void>;
   /** The command that a user can run to release the member's hold. */
   readonly releaseCommand: string;
 }
@@ -134,14 +134,14 @@ export async function restorePendingGroup(context: GroupContext, group: PendingG
   const volumes = await pendingVolumes(context, group, successor);
   const paths = await pendingPaths(context, group, successor);
   if (volumes.length === 0 && paths.length === 0) return [];
-  const defaultNode = await context.readyNode(successor);
+  const defaultNode = await context.resolveReadyNode(successor);
   if (!(await takeOverPaths(context, group, paths, { successor, nodeName: defaultNode })))
     return [...group.volumes, ...group.paths].map(titleOf);
   for (const { pending } of volumes)
     await context.caller
       .call(defaultNode, locateTrash, { volume: pending.volume }, { signal: context.signal })
       .catch(ignoreOlderRelease);
-  const mayHaveMoved = group.paths.length === 0 && !group.volumes.some((each) => context.hasBegun(keyOf(each)));
+  const mayHaveMoved = group.paths.length === 0 && !group.volumes.some((each) => context.hasCommitStarted(keyOf(each)));
   const movedTo = mayHaveMoved
     ? await findMovedData(
         context,
@@ -155,7 +155,7 @@ export async function restorePendingGroup(context: GroupContext, group: PendingG
     for (const { pending, current } of volumes) found.push(await volumeMember(context, pending, current, node));
     return found;
   };
-  const isKept = ({ hasData, pending }: Member) => hasData && !context.hasBegun(keyOf(pending));
+  const isKept = ({ hasData, pending }: Member) => hasData && !context.hasCommitStarted(keyOf(pending));
   const decidedNode = movedTo ?? (await nodeOfInterruptedRestore(context, group));
   const initialMembers = await membersOn(decidedNode ?? defaultNode);
   const mayChooseNode =
@@ -176,12 +176,12 @@ export async function restorePendingGroup(context: GroupContext, group: PendingG
     await stopGroupPods(context, held, { force: true, signal: context.signal });
   }
   if (kept.length > 0) await checkNoOrphans(context, nodeName);
-  for (const member of members) if (!kept.includes(member)) await keepTrashedData(context, member.pending);
+  for (const member of members) if (!kept.includes(member)) await protectTrashedData(context, member.pending);
   if (toRestore.length > 0) await restoreMembers(context, toRestore, nodeName);
   for (const member of members) {
     const item = titleOf(member.pending);
     if (kept.includes(member)) {
-      await member.release();
+      await member.releaseHold();
       log.warn("the node already has this data, which is kept instead of the backup's", { item, node: nodeName });
     } else if (!toRestore.includes(member)) {
       await member.leaveWithoutData();
@@ -201,8 +201,8 @@ async function nodeOfInterruptedRestore(
   context: GroupContext,
   { volumes, paths }: PendingGroup,
 ): Promise<string | undefined> {
-  const name = paths.length > 0 ? undefined : volumes.map((each) => context.begunOn(keyOf(each))).find(Boolean);
-  return name && (await getIfExists(context.client, nodeKind, { name })) ? context.readyNode(name) : undefined;
+  const name = paths.length > 0 ? undefined : volumes.map((each) => context.commitNodeOf(keyOf(each))).find(Boolean);
+  return name && (await getIfExists(context.client, nodeKind, { name })) ? context.resolveReadyNode(name) : undefined;
 }
 
 /**
@@ -244,7 +244,7 @@ async function checkNewerData(context: GroupContext, members: readonly Member[],
   const problems: string[] = [];
   const restoredVolumes = members.flatMap(({ volume }) => volume ?? []);
   for (const { pending, hasData, volume } of members) {
-    if (volume === undefined || context.hasBegun(keyOf(pending))) continue;
+    if (volume === undefined || context.hasCommitStarted(keyOf(pending))) continue;
     // The user cannot choose the data by renaming a directory if the volume is replicated, or belongs to a Dockerfile's
     // VOLUME path.
     const isManaged = isReplicated(volume) || imageVolumeOf(volume) !== undefined;
@@ -269,7 +269,7 @@ async function checkNewerData(context: GroupContext, members: readonly Member[],
  * If the trash has later data of the member, stops that data from expiring and logs a warning. This does not block the
  * restore, because the user chose to delete, replace or move that data.
  */
-async function keepTrashedData(context: GroupContext, pending: Member["pending"]): Promise<void> {
+async function protectTrashedData(context: GroupContext, pending: Member["pending"]): Promise<void> {
   const { caller, log, signal } = context;
   const entries = "volume" in pending ? await findTrashedData(context, pending) : [];
   if (entries.length === 0) return;
@@ -439,7 +439,7 @@ async function restoreMembers(context: GroupContext, members: readonly Member[],
       return {
         ...staged,
         async commit() {
-          await context.begin(keyOf(pending), node);
+          await context.recordCommitStart(keyOf(pending), node);
           const committed = await staged.commit();
           log.info("restored data", { item, node, size: formatBytes(staged.bytes), replaced: committed.trashPath });
           return committed;
@@ -473,10 +473,14 @@ async function pathMember(context: GroupContext, pending: PendingPath, nodeName:
     hasData: contains === "data" || (isSurvivor && exists),
     adopt: async () => undefined,
     async stage(source, listener) {
-      const finish = pathCommand(plan.source, pending);
-      const request = { ...target, ...scope, ...source, namespace, itemId, finish, force: true };
+      const finishCommand = pathCommand(plan.source, pending);
+      const request = { ...target, ...scope, ...source, namespace, itemId, finishCommand, force: true };
       const staged = await stagePath(context, request, listener);
-      return { ...staged, hold: () => requireClusterRestoreHold(pathHoldOf(client, target), pending), release };
+      return {
+        ...staged,
+        takeHold: () => requireClusterRestoreHold(pathHoldOf(client, target), pending),
+        releaseHold: release,
+      };
     },
     leaveWithoutData: () =>
       updatePathHold(client, target, (held) => {
@@ -484,7 +488,7 @@ async function pathMember(context: GroupContext, pending: PendingPath, nodeName:
           "the cluster was restored from a backup that has no data for it, and its service would start empty. Copy the data there first";
         return held && { ...held, reason, finish: releaseCommand(target), cancel: undefined };
       }),
-    release,
+    releaseHold: release,
     releaseCommand: releaseCommand(target),
   };
 }
@@ -522,22 +526,22 @@ async function volumeMember(context: GroupContext, pending: PendingVolume, curre
     },
     async stage(source, listener) {
       const epoch = isReplicated(volume) ? nextEpoch(current, poolEpoch) : undefined;
-      const request = { ...source, volume, nodeName, epoch, finish: hold?.finish ?? "wherry up" };
+      const request = { ...source, volume, nodeName, epoch, finishCommand: hold?.finish ?? "wherry up" };
       const staged = await stageVolume(context, request, listener);
       return {
         ...staged,
-        hold: () => requireClusterRestoreHold(client.get(persistentVolumeKind, { name }).then(holdOf), pending),
+        takeHold: () => requireClusterRestoreHold(client.get(persistentVolumeKind, { name }).then(holdOf), pending),
       };
     },
     async leaveWithoutData() {
       // Release the hold, because it would prevent the user from adopting a directory or promoting a copy.
-      if (!isDockerfileVolume) return hold && member.release();
+      if (!isDockerfileVolume) return hold && member.releaseHold();
       const { namespace, name: claim } = volume.spec.claimRef ?? {};
       const reason = "the backup has no data for it, and its service would start empty";
-      const finish = `wherry delete pvc ${claim} --namespace ${namespace}`;
-      await updateHold(client, name, (held) => held && { ...held, reason, finish });
+      const finishCommand = `wherry delete pvc ${claim} --namespace ${namespace}`;
+      await updateHold(client, name, (held) => held && { ...held, reason, finish: finishCommand });
     },
-    release: () => releaseHold(context, name, restoreOperation),
+    releaseHold: () => releaseHold(context, name, restoreOperation),
     releaseCommand: `wherry annotate pv ${name} wherry.io/hold-`,
   };
   return member;

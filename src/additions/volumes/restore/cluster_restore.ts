@@ -38,17 +38,17 @@ const longestFailureRetryMs = 900_000;
 
 interface Step {
   /** The log fields that identify the step. */
-  readonly subject: Readonly<Record<string, string>>;
+  readonly logFields: Readonly<Record<string, string>>;
   /** The node that the step runs on. If it is unreachable, later steps on that node wait too. */
   readonly node?: string;
   /** Runs the step. May return the display names of the volumes and paths that were left without data. */
   run(): Promise<readonly string[] | undefined>;
   /** Returns the plan with this step removed. */
-  without(plan: ClusterPlan): ClusterPlan;
+  removeFrom(plan: ClusterPlan): ClusterPlan;
   /** Reports to the user why the step has not finished. */
-  explain?(problem: string): Promise<void>;
+  reportProblem?(problem: string): Promise<void>;
   /** The last error message, kept so that it is logged only once. */
-  problem?: string;
+  lastProblem?: string;
   failures?: number;
   notBeforeMs?: number;
 }
@@ -68,7 +68,7 @@ export async function completeClusterRestore(
   let plan: ClusterPlan = { ...initial, takeover };
   const context: Context = {
     ...{ ...options, plan: initial, takeover, unreadyNodes, signal },
-    async readyNode(wanted) {
+    async resolveReadyNode(wanted) {
       const name = await resolveReadyNode(context, wanted);
       const { [wanted]: deletedNode, ...expected } = plan.takeover?.expected ?? {};
       if (name === wanted || deletedNode === undefined) return name;
@@ -78,9 +78,9 @@ export async function completeClusterRestore(
       await save(plan);
       return name;
     },
-    hasBegun: (item) => plan.begun.includes(item),
-    begunOn: (item) => plan.begunOn?.[item],
-    async begin(item, node) {
+    hasCommitStarted: (item) => plan.begun.includes(item),
+    commitNodeOf: (item) => plan.begunOn?.[item],
+    async recordCommitStart(item, node) {
       const next = { ...plan, begun: [...new Set([...plan.begun, item])], begunOn: { ...plan.begunOn, [item]: node } };
       await save(next);
       plan = next;
@@ -94,7 +94,7 @@ export async function completeClusterRestore(
       if (clock.monotonicMs() < (step.notBeforeMs ?? 0)) continue;
       try {
         const unrestored = (await step.run()) ?? [];
-        plan = { ...step.without(plan), unrestored: [...(plan.unrestored ?? []), ...unrestored] };
+        plan = { ...step.removeFrom(plan), unrestored: [...(plan.unrestored ?? []), ...unrestored] };
         await save(plan);
         steps.delete(step);
       } catch (error) {
@@ -108,11 +108,11 @@ export async function completeClusterRestore(
           step.failures = (step.failures ?? 0) + 1;
           step.notBeforeMs = clock.monotonicMs() + Math.min(firstRetryMs * 2 ** step.failures, longestFailureRetryMs);
         }
-        if (problem === step.problem) continue;
-        step.problem = problem;
-        if (isWaiting) log.info("a part of the restore is waiting", { ...step.subject, problem });
-        else log.error("a part of the restore failed, and will be retried", { ...step.subject, problem });
-        await step.explain?.(problem).catch(() => undefined);
+        if (problem === step.lastProblem) continue;
+        step.lastProblem = problem;
+        if (isWaiting) log.info("a part of the restore is waiting", { ...step.logFields, problem });
+        else log.error("a part of the restore failed, and will be retried", { ...step.logFields, problem });
+        await step.reportProblem?.(problem).catch(() => undefined);
       }
     }
     if (steps.size === 0) return plan.unrestored ?? [];
@@ -137,11 +137,11 @@ function stepsOf(context: Context): Step[] {
   const { plan, takeover, client, caller, log, signal } = context;
   const labelSteps = Object.entries(takeover.labels).map(
     ([node, nodeLabels]): Step => ({
-      subject: { node },
+      logFields: { node },
       async run(): Promise<undefined> {
-        await addLabels(client, await context.readyNode(node), nodeLabels);
+        await addLabels(client, await context.resolveReadyNode(node), nodeLabels);
       },
-      without(currentPlan) {
+      removeFrom(currentPlan) {
         const { [node]: _, ...otherLabels } = currentPlan.takeover?.labels ?? {};
         return { ...currentPlan, takeover: { ...takeover, ...currentPlan.takeover, labels: otherLabels } };
       },
@@ -149,29 +149,29 @@ function stepsOf(context: Context): Step[] {
   );
   const imageSteps = plan.images.map(
     (pending): Step => ({
-      subject: { image: pending.image },
+      logFields: { image: pending.image },
       node: successorOf(takeover, pending.node),
       async run(): Promise<undefined> {
         const { repository } = plan;
         if (repository === undefined) return;
         const { snapshot, image } = pending;
-        const node = await context.readyNode(successorOf(takeover, pending.node));
+        const node = await context.resolveReadyNode(successorOf(takeover, pending.node));
         const { isLoaded } = await caller.call(node, loadImage, { repository, snapshot, image }, { signal });
         if (isLoaded) log.info("restored an image", { image, node });
       },
-      without: (currentPlan) => ({ ...currentPlan, images: currentPlan.images.filter((each) => each !== pending) }),
+      removeFrom: (currentPlan) => ({ ...currentPlan, images: currentPlan.images.filter((each) => each !== pending) }),
     }),
   );
   const groupSteps = groupsIn(plan).map(
     (group): Step => ({
-      subject: { items: [...group.volumes, ...group.paths].map(titleOf).join(", ") },
+      logFields: { items: [...group.volumes, ...group.paths].map(titleOf).join(", ") },
       run: () => restorePendingGroup(context, group),
-      without: (currentPlan) => ({
+      removeFrom: (currentPlan) => ({
         ...currentPlan,
         volumes: currentPlan.volumes.filter((each) => !group.volumes.includes(each)),
         paths: currentPlan.paths.filter((each) => !group.paths.includes(each)),
       }),
-      explain: (problem) => recordProblemInHolds(context, group, problem),
+      reportProblem: (problem) => recordProblemInHolds(context, group, problem),
     }),
   );
   // Add a step that waits for each expected node, so that the plan still exists if the node is deleted later.
@@ -179,9 +179,9 @@ function stepsOf(context: Context): Step[] {
     .filter(([, { labels, pods, isNamed }]) => isNamed || pods.length > 0 || Object.keys(labels).length > 0)
     .map(
       ([node]): Step => ({
-        subject: { node },
-        run: () => context.readyNode(node).then(() => undefined),
-        without: (currentPlan) => currentPlan,
+        logFields: { node },
+        run: () => context.resolveReadyNode(node).then(() => undefined),
+        removeFrom: (currentPlan) => currentPlan,
       }),
     );
   return [...labelSteps, ...imageSteps, ...groupSteps, ...nodeSteps];

@@ -42,7 +42,7 @@ const itemsOf = (names: readonly string[], overrides = {}) =>
   });
 const [oneVolume, twoVolumes] = [itemsOf(["data"]), itemsOf(["data", "wal"])];
 const idsOf = (contents: BackupContents, items = twoVolumes) =>
-  [...contents.group(items).chosen.values()].map(({ snapshot }) => snapshot.id);
+  [...contents.chooseForGroup(items).chosen.values()].map(({ snapshot }) => snapshot.id);
 
 test("warns if the chosen snapshot is older than the backup or is inconsistent", () => {
   const snapshots = [
@@ -52,7 +52,7 @@ test("warns if the chosen snapshot is older than the backup or is inconsistent",
     volumeSnapshot("data", 5, "inconsistent"),
   ];
   const choiceOnDay = (day: number) => {
-    const found = contentsOf(day, snapshots).group(oneVolume).chosen.get("claim/shop/data");
+    const found = contentsOf(day, snapshots).chooseForGroup(oneVolume).chosen.get("claim/shop/data");
     return found && [found.snapshot.id, ...found.warnings];
   };
   expect([choiceOnDay(1), choiceOnDay(2), choiceOnDay(5)]).toEqual([undefined, ["data2f"], ["data5f"]]);
@@ -74,7 +74,7 @@ test("restores volumes that are used together from a backup that saved them at t
   for (const day of [1, 2, 3, 4]) expect(idsOf(contentsOf(day, snapshots))).toEqual(["data1f", "wal1f"]);
   const savedSeparately = contentsOf(2, [volumeSnapshot("data", 1), volumeSnapshot("wal", 2)]);
   expect(idsOf(savedSeparately)).toEqual(["wal2f"]);
-  expect(savedSeparately.group(twoVolumes).missing.get("claim/shop/data")?.reason).toContain(backupOnDay(1));
+  expect(savedSeparately.chooseForGroup(twoVolumes).missing.get("claim/shop/data")?.reason).toContain(backupOnDay(1));
 });
 
 test("a backup's manifest takes precedence over snapshot tags, and is checked only if needed", () => {
@@ -113,8 +113,8 @@ test("falls back to earlier backups for images that are in use and for dumps of 
   ]);
   const isUsed = imageFilter(() => [{ spec: { containers: [{ image: "docker.io/library/shop" }] } }]);
   expect(contents.images(isUsed).map((each) => each.snapshot.id)).toEqual(["c", "a"]);
-  expect(contents.dump("shop/db-b", "dump/shop/db")?.warnings).toEqual([expect.stringContaining(backupOnDay(1))]);
-  expect(contents.dump("shop/db-b")).toBeUndefined();
+  expect(contents.findDump("shop/db-b", "dump/shop/db")?.warnings).toEqual([expect.stringContaining(backupOnDay(1))]);
+  expect(contents.findDump("shop/db-b")).toBeUndefined();
 });
 
 test("the volume of an image's VOLUME path is matched by service and path, and does not displace a live volume", () => {

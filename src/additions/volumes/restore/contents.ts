@@ -46,9 +46,9 @@ export interface MissingData {
    */
   readonly reason: string;
   /** True if backups were not meant to contain the item. */
-  readonly isIntended: boolean;
+  readonly isIntentional: boolean;
   /** True if another backup has the data. */
-  readonly isElsewhere: boolean;
+  readonly isInOtherBackup: boolean;
 }
 
 /** The snapshots chosen for a group of items that the same pods use. Each item's ID is a key in one of the two maps. */
@@ -130,7 +130,7 @@ export class BackupContents {
    * Chooses one backup for volumes and paths that are restored together. `items` are from the archive's inventory.
    * Throws if that backup's manifest is damaged.
    */
-  group(items: readonly Item[]): GroupChoice {
+  chooseForGroup(items: readonly Item[]): GroupChoice {
     const copies = new Map(items.map((item) => [item, this.#snapshots.filter((saved) => this.#isUsable(item, saved))]));
     const copiesInBackup = (backup: string) =>
       [...copies.values()].flatMap((all) => all.find(isFromBackup(backup)) ?? []);
@@ -168,7 +168,7 @@ export class BackupContents {
    * Returns the newest database dump of the pod "NAMESPACE/NAME". If `itemId` is given, also accepts an earlier
    * backup's dump of another pod of the same workload.
    */
-  dump(pod: string, itemId?: string): ChosenSnapshot | undefined {
+  findDump(pod: string, itemId?: string): ChosenSnapshot | undefined {
     const saved = this.#snapshots.find(
       ({ snapshot: { label }, backup }) =>
         label.kind === "dump" &&
@@ -270,14 +270,14 @@ export class BackupContents {
     if (other !== undefined)
       return {
         reason: `no backup has it together with the other volumes of its workload. Its last data is in ${other.backup}`,
-        isIntended: false,
-        isElsewhere: true,
+        isIntentional: false,
+        isInOtherBackup: true,
       };
     const last = this.#snapshots.find((saved) => isSameVolume(item, saved) || hasSameId(item, saved));
-    const missingBecause = (cause: string, isIntended: boolean): MissingData => ({
+    const missingBecause = (cause: string, isIntentional: boolean): MissingData => ({
       reason: last === undefined ? cause : `${cause}. Older data of this name is in ${last.backup}`,
-      isIntended,
-      isElsewhere: last !== undefined,
+      isIntentional,
+      isInOtherBackup: last !== undefined,
     });
     const leftOutReason = this.#whyLeftOut(item);
     if (leftOutReason !== undefined) return missingBecause(`it was left out: ${leftOutReason}`, true);

@@ -10,8 +10,8 @@ export interface RestoreContext extends VolumeCluster {
   readonly random: Random;
   print(line: string): Promise<void>;
   warn(line: string): Promise<void>;
-  /** Formats an error for the user. `doing` describes the action that failed, and is put before the message. */
-  formatError(error: unknown, doing?: string): string;
+  /** Formats an error for the user. `failedAction` is put before the message. */
+  formatError(error: unknown, failedAction?: string): string;
   progress(label: string): { show(progress: RestoreProgress): void; clear(): Promise<void> };
 }
 

@@ -58,17 +58,18 @@ const stoppedLabel = "wherry.io/stopped-copy";
 function asStoppedWorkload({
   plural,
   object,
-}: RestorableObject): { readonly object: AnyRecord; readonly how: string } | undefined {
+}: RestorableObject): { readonly object: AnyRecord; readonly description: string } | undefined {
   const spec = isRecord(object.spec) ? object.spec : {};
   const group = String(object.apiVersion).replace(/\/?v1$/, "");
-  if (group === "batch") return { object: { ...object, spec: { ...spec, suspend: true } }, how: "is suspended" };
+  if (group === "batch")
+    return { object: { ...object, spec: { ...spec, suspend: true } }, description: "is suspended" };
   if (group === "apps" && plural === "daemonsets")
     return {
       object: withPodSpecs(object, (pod) => ({ ...pod, nodeSelector: { ...pod.nodeSelector, [stoppedLabel]: "" } })),
-      how: `is stopped by the node selector ${stoppedLabel}`,
+      description: `is stopped by the node selector ${stoppedLabel}`,
     };
   if (group === "apps" || (group === "" && plural === "replicationcontrollers"))
-    return { object: { ...object, spec: { ...spec, replicas: 0 } }, how: "is scaled to zero" };
+    return { object: { ...object, spec: { ...spec, replicas: 0 } }, description: "is scaled to zero" };
   return undefined;
 }
 
@@ -83,7 +84,7 @@ export interface CopiedObject {
 export function withoutSharedWrites(original: RestorableObject): CopiedObject {
   const sharedLocations = [...new Set(podSpecsOf(original.object).flatMap(sharedStorage))];
   if (sharedLocations.length === 0 || original.plural === "podtemplates") return { copy: original };
-  const { object, how: description = "is not restored" } = asStoppedWorkload(original) ?? {};
+  const { object, description = "is not restored" } = asStoppedWorkload(original) ?? {};
   return {
     copy: object && { plural: original.plural, object },
     warning: `${description}, because it would write to the original's ${sharedLocations.join(", ")}. Give it other storage before you start it`,

@@ -31,7 +31,7 @@ export interface RestoreFiles {
   /** Copies the file or directory tree `from` to `to`, using hard links for the files. */
   linkTree(from: string, to: string): Promise<void>;
   /** Like `linkTree`, but falls back to reflinks or copies, for example across project quotas or btrfs subvolumes. */
-  shareTree(from: string, to: string): Promise<void>;
+  linkOrCopyTree(from: string, to: string): Promise<void>;
   /** Writes everything on the file system of `path` to disk. */
   sync(path: string): Promise<void>;
   /** Returns the free space on the file system that contains `path`, or its nearest existing parent. */

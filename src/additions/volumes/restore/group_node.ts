@@ -36,14 +36,14 @@ export async function readyNodes({ client }: Pick<VolumeCluster, "client">): Pro
 /** The placement decisions of one restore. */
 export class NodeChooser {
   /** The replacement for each node that is gone or mapped. Workloads that select the old node are updated to match. */
-  readonly moves: Record<string, string>;
+  readonly replacementNodes: Record<string, string>;
   readonly #cluster: VolumeCluster;
   readonly #nodeMap: NodeMap;
   readonly #nodeNames: readonly string[];
   readonly #readyNodes: readonly [string, ...string[]];
 
   private constructor(cluster: VolumeCluster, nodeMap: NodeMap, names: string[], ready: [string, ...string[]]) {
-    this.moves = { ...nodeMap };
+    this.replacementNodes = { ...nodeMap };
     this.#cluster = cluster;
     this.#nodeMap = nodeMap;
     this.#nodeNames = names;
@@ -66,8 +66,8 @@ export class NodeChooser {
   }
 
   /** Returns the node on which to restore a container image that was saved on `node`. */
-  forImage(node: string): string {
-    return mappedNode(this.moves, node) ?? this.successorOf(node) ?? this.#readyNodes[0];
+  chooseForImage(node: string): string {
+    return mappedNode(this.replacementNodes, node) ?? this.successorOf(node) ?? this.#readyNodes[0];
   }
 
   /** Returns the node that the member is on or must be restored to, or undefined if any node will do. */
@@ -79,11 +79,11 @@ export class NodeChooser {
    * Chooses one node for all members of a group that are not tied to a node. `namespace` is the one that the workloads
    * will run in.
    */
-  async forGroup(members: readonly ChosenMember[], namespace: string): Promise<GroupNode> {
+  async chooseForGroup(members: readonly ChosenMember[], namespace: string): Promise<GroupNode> {
     const oldNode = members.flatMap(({ live, data }) => live?.node ?? data?.snapshot.label.node ?? [])[0] ?? "";
     const workloads = workloadsOf(members, namespace);
     const isPinned = workloads.some(({ spec }) => pinnedNodeOf(spec) === oldNode);
-    const mappedOldNode = mappedNode(isPinned ? this.moves : this.#nodeMap, oldNode);
+    const mappedOldNode = mappedNode(isPinned ? this.replacementNodes : this.#nodeMap, oldNode);
     const membersWithNode = members.filter((member) => this.fixedNodeOf(member) !== undefined);
     const [fixedMember] = membersWithNode;
     const fixedNode = fixedMember && this.fixedNodeOf(fixedMember);
@@ -122,7 +122,7 @@ export class NodeChooser {
     const suitableNode = candidates.find((name) => !reasons.has(name));
     // Restore the data even if the pods cannot run on any node yet.
     const node = requiredNode ?? suitableNode ?? candidates[0] ?? this.#readyNodes[0];
-    if (isMoved && isPinned) this.moves[oldNode] = node;
+    if (isMoved && isPinned) this.replacementNodes[oldNode] = node;
     const reason = reasons.get(node);
     if (reason === undefined) return { node };
     if (suitableNode === undefined) return { node, warning: `${reason}. ${noNodeFitsMessage}` };
@@ -159,6 +159,6 @@ function workloadAfterMove(workload: Workload, oldNode: string, newNode: string 
   const { [hostNameLabel]: pinned, ...nodeSelector } = workload.spec.nodeSelector ?? {};
   const spec = pinned === oldNode ? { ...workload.spec, nodeSelector } : workload.spec;
   if (newNode === undefined) return { ...workload, spec };
-  const boundNode = workload.boundNode === oldNode ? newNode : workload.boundNode;
-  return { ...workload, boundNode, spec: { ...spec, ...repinnedFields(spec, { [oldNode]: newNode }) } };
+  const templateNodeName = workload.templateNodeName === oldNode ? newNode : workload.templateNodeName;
+  return { ...workload, templateNodeName, spec: { ...spec, ...repinnedFields(spec, { [oldNode]: newNode }) } };
 }

@@ -11,9 +11,9 @@ import { unsafePathReason } from "./replace_path.ts";
 
 export interface ExcludedFiles {
   /** The root directory of the live volume. */
-  readonly live: string;
+  readonly liveRoot: string;
   /** The root directory of the staged data. */
-  readonly staged: string;
+  readonly stagedRoot: string;
   readonly excludes: readonly string[];
   /** Set if only this path is restored. Excluded files outside it are then ignored. */
   readonly path?: string | undefined;
@@ -23,42 +23,43 @@ export interface ExcludedFiles {
  * Finds the excluded files to preserve, without changing anything. Throws if the backup has a file or link where the
  * volume has a directory with excluded files.
  */
-export async function planExcluded(files: RestoreFiles, { live, staged, excludes, path }: ExcludedFiles) {
+export async function planExcluded(files: RestoreFiles, { liveRoot, stagedRoot, excludes, path }: ExcludedFiles) {
   const kept: string[] = [];
-  for (const entry of await findExcluded(files, live, excludes)) {
+  for (const entry of await findExcluded(files, liveRoot, excludes)) {
     // Skip an empty excluded directory if the backup has that path. The backup may hold files from before the exclusion
     // was added, and the empty directory would replace them.
     const isEmpty =
-      (await files.kindOf(`${live}/${entry}`)) === "directory" && (await files.list(`${live}/${entry}`)).length === 0;
+      (await files.kindOf(`${liveRoot}/${entry}`)) === "directory" &&
+      (await files.list(`${liveRoot}/${entry}`)).length === 0;
     const wouldReplaceBackup =
-      isEmpty && (await files.kindOf(`${staged}/${entry}`).catch(() => undefined)) !== undefined;
+      isEmpty && (await files.kindOf(`${stagedRoot}/${entry}`).catch(() => undefined)) !== undefined;
     if (!wouldReplaceBackup && (path === undefined || entry.startsWith(`${path}/`))) kept.push(entry);
   }
-  return { kept, parents: kept.length === 0 ? [] : await planSwap(files, live, staged, kept) };
+  return { kept, parents: kept.length === 0 ? [] : await planSwap(files, liveRoot, stagedRoot, kept) };
 }
 
 /**
  * Adds the excluded files to the staged data, and leaves the volume itself unchanged. No pod may be using the volume.
  */
 export async function keepExcluded(files: RestoreFiles, request: ExcludedFiles): Promise<void> {
-  const { live, staged } = request;
+  const { liveRoot, stagedRoot } = request;
   const { kept, parents } = await planExcluded(files, request);
   if (kept.length === 0) return;
   try {
     for (const { suffix } of parents.filter(({ isStaged }) => !isStaged)) {
-      await files.makeDirectory(staged + suffix);
-      await files.copyAttributes(live + suffix, staged + suffix);
+      await files.makeDirectory(stagedRoot + suffix);
+      await files.copyAttributes(liveRoot + suffix, stagedRoot + suffix);
     }
     for (const entry of kept) {
-      if ((await files.kindOf(`${staged}/${entry}`)) !== undefined) await files.remove(`${staged}/${entry}`);
-      await files.shareTree(`${live}/${entry}`, `${staged}/${entry}`);
+      if ((await files.kindOf(`${stagedRoot}/${entry}`)) !== undefined) await files.remove(`${stagedRoot}/${entry}`);
+      await files.linkOrCopyTree(`${liveRoot}/${entry}`, `${stagedRoot}/${entry}`);
     }
-    await files.sync(staged);
+    await files.sync(stagedRoot);
   } catch (error) {
     throw new StatusError(
       409,
       unsafePathReason,
-      `the files in ${live} that backups exclude cannot be kept: ${describeError(error)}. Move them away, and run the restore again`,
+      `the files in ${liveRoot} that backups exclude cannot be kept: ${describeError(error)}. Move them away, and run the restore again`,
     );
   }
 }

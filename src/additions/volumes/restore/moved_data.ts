@@ -110,7 +110,7 @@ function identityOf(volume: Volume): string {
  * the original host still exists is a "moved" entry in the trash.
  */
 export async function findMovedData(
-  context: Context & { readonly takeover: Takeover; readyNode(wanted: string): Promise<string> },
+  context: Context & { readonly takeover: Takeover; resolveReadyNode(wanted: string): Promise<string> },
   group: readonly PendingVolume[],
   targetNode: string,
 ): Promise<string | undefined> {
@@ -137,6 +137,7 @@ export async function findMovedData(
   const wasMoved = async (pending: PendingVolume) =>
     context.takeover.isSameHost || (await findTrashedData(context, pending)).some(({ reason }) => reason === "moved");
   if (!(await Promise.all(originallyOnTarget.map(wasMoved))).includes(true)) return undefined;
-  for (const node of unreadyNodes) if ((await statesOn(await context.readyNode(node))).includes("data")) return node;
+  for (const node of unreadyNodes)
+    if ((await statesOn(await context.resolveReadyNode(node))).includes("data")) return node;
   return undefined;
 }

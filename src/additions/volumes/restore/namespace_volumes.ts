@@ -40,8 +40,8 @@ export async function readVolumeState(client: Client, namespace: string, { clust
     client.get(namespaceKind, { name: "kube-system" }).catch(ignoreForbidden),
   ]);
   const state = {
-    backedUp: volumes,
-    present: existingVolumes?.items,
+    backedUpVolumes: volumes,
+    existingVolumes: existingVolumes?.items,
     nodes: nodes?.items.map(({ metadata }) => metadata.name) ?? [],
     isSameCluster: clusterUid !== undefined && kubeSystem?.metadata.uid === clusterUid,
   };
@@ -82,7 +82,7 @@ export class VolumeRestore {
     if (claims.length === 0) return;
     const { client, formatError } = this.#context;
     const { state, existing } = await readVolumeState(client, this.#namespace, storage);
-    this.#existingVolumes = state.present ?? [];
+    this.#existingVolumes = state.existingVolumes ?? [];
     for (const claim of claims) {
       const { name } = claim.metadata;
       const defaultPlan = planRestoredClaim(claim, state);
@@ -159,7 +159,7 @@ export class VolumeRestore {
   }
 
   /** Reports what became of each claim. Returns false if a claim was left without a volume. */
-  async finish(): Promise<boolean> {
+  async reportOutcomes(): Promise<boolean> {
     const { warn } = this.#context;
     const reserved = new Set<string>();
     let isComplete = true;

@@ -201,7 +201,7 @@ test("leaves the volume unchanged if space is low, the volume is in use, or the 
 });
 
 test("without restic, the error says how to install it", async () => {
-  const { restore, isUntouched } = createHost({ restic: realRestic({ program: join(testRoot, "no-restic") }) });
+  const { restore, isUntouched } = createHost({ restic: realRestic({ executable: join(testRoot, "no-restic") }) });
   await expect(restore()).rejects.toThrow("apt install restic");
   isUntouched();
 });

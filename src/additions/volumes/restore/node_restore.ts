@@ -103,7 +103,7 @@ export class NodeRestore {
         // Check the excluded files now, so that a conflict is found before any volume of the same workload is
         // committed.
         if (excludes.length > 0)
-          await planExcluded(files, { live: this.#dataPathOf(target), staged: root, excludes, path });
+          await planExcluded(files, { liveRoot: this.#dataPathOf(target), stagedRoot: root, excludes, path });
         await files.sync(directory);
         this.#stages.set(target.volume, { id, target, directory, root, excludes });
         return { stageId: id, bytes, keepsExcluded: true };
@@ -134,7 +134,12 @@ export class NodeRestore {
         const hadInterruptedSwap = directory !== undefined && (await this.#finishSwap(volume, directory));
         const { root: staged, excludes } = stage;
         if (excludes.length > 0)
-          await keepExcluded(files, { live: this.#dataPathOf(stage.target), staged, excludes, path: request.path });
+          await keepExcluded(files, {
+            liveRoot: this.#dataPathOf(stage.target),
+            stagedRoot: staged,
+            excludes,
+            path: request.path,
+          });
         return await (directory === undefined
           ? this.#commitToPool(stage, request)
           : this.#commitToDirectory(stage, directory, request, hadInterruptedSwap));
@@ -191,7 +196,7 @@ export class NodeRestore {
     // Keep the replaced files outside the staging directory, so that cleaning up after a crash cannot delete them.
     const replacedPath = `${parentOf(directory)}/.replaced-${stage.target.volume}`;
     await moveToTrash(replacedPath);
-    await replacePath(files, { from: stage.root, to: directory, path, aside: replacedPath });
+    await replacePath(files, { from: stage.root, to: directory, path, replacedDirectory: replacedPath });
     return { trashPath: await moveToTrash(replacedPath) };
   }
 

@@ -47,7 +47,7 @@ export interface PlannedMember extends ChosenMember {
 export const isWritten = ({ action }: PlannedMember): boolean => action === "create" || action === "replace";
 
 export function chooseData(members: readonly Member[], contents: BackupContents): ChosenMember[] {
-  const { chosen, missing } = contents.group(members.flatMap(({ saved }) => saved ?? []));
+  const { chosen, missing } = contents.chooseForGroup(members.flatMap(({ saved }) => saved ?? []));
   return members.map((member) => {
     const id = member.saved?.id ?? "";
     return { ...member, data: chosen.get(id), missing: missing.get(id) };
@@ -81,7 +81,7 @@ export function planGroup<T extends ChosenMember & { readonly presence: Presence
   const pathWithoutData = planned.find(
     ({ claimName, missing, presence, live }) =>
       claimName === undefined &&
-      missing?.isIntended === false &&
+      missing?.isIntentional === false &&
       presence === "absent" &&
       (!live || membersToWrite.length > 0),
   );
@@ -110,7 +110,7 @@ export function planGroup<T extends ChosenMember & { readonly presence: Presence
 
 /** Whether the user has chosen to leave the member out of backups. Such a member does not block a restore. */
 function isLeftOutOnPurpose({ saved, live, missing }: ChosenMember): boolean {
-  if (saved !== undefined) return missing?.isIntended === true;
+  if (saved !== undefined) return missing?.isIntentional === true;
   return live === undefined || live.coverage.action === "excluded" || live.coverage.action === "on-request";
 }
 

@@ -62,7 +62,7 @@ export interface DataRequest extends DataOptions {
 
 export interface StageSettings {
   /** The command that finishes this restore if it is interrupted. */
-  readonly finish: string;
+  readonly finishCommand: string;
   readonly runId: string;
 }
 
@@ -114,7 +114,7 @@ export async function planData(
 ): Promise<DataPlan> {
   const namespace = (request.claim === undefined ? request.newName : undefined) ?? request.namespace;
   const isCopy = namespace !== request.namespace;
-  const saved = data.saved(request.namespace, request.revision);
+  const saved = data.readNamespace(request.namespace, request.revision);
   const input = await readInventoryInput(context.client, namespace);
   // When restoring under a new namespace name, skip host paths, because they still belong to the original.
   const isRestored = (item: Item) => isMember(item) && !(isCopy && isPath(item));
@@ -195,7 +195,7 @@ async function chooseForClaim(
       ];
   const result = members.find(({ saved: item }) => item === requestedMember.saved);
   if (result?.data === undefined) throw noDataError(result?.missing?.reason);
-  if (path !== undefined) await data.list(result.data.snapshot, path);
+  if (path !== undefined) await data.listSnapshotFiles(result.data.snapshot, path);
   return members;
 }
 
@@ -215,7 +215,7 @@ async function prepareGroup(
   const { request, live, nodes } = planning;
   const hasData = members.some(({ data }) => data !== undefined);
   const { node, warning, rejection }: GroupNode = hasData
-    ? await nodes.forGroup(members, live.namespace)
+    ? await nodes.chooseForGroup(members, live.namespace)
     : { node: "" };
   const inspectedMembers: (ChosenMember & { readonly nodeName: string; readonly presence: Presence })[] = [];
   for (const chosen of members) {
@@ -260,7 +260,7 @@ async function withEmptinessChecked(
   const { claimName, data } = member;
   if (claimName !== undefined || !data?.isEmpty || planning.request.inPlace) return member;
   const { path, keep = [] } = pathTarget(planning, member, nodeName);
-  const { entries } = await planning.data.list(data.snapshot, "");
+  const { entries } = await planning.data.listSnapshotFiles(data.snapshot, "");
   const isEmpty = entries.every(({ path: name, type }) =>
     name === ""
       ? type === "dir"
@@ -317,7 +317,7 @@ async function presenceOf(
   const { context, request, claims } = planning;
   const { saved, claim, claimName, data, missing } = member;
   if (claimName === undefined) {
-    if (data === undefined && (missing?.isIntended !== false || saved?.node === undefined)) return "present";
+    if (data === undefined && (missing?.isIntentional !== false || saved?.node === undefined)) return "present";
     if (!hasData && member.live !== undefined) return "present";
     if (!hasData && planning.nodes.fixedNodeOf(member) === undefined) return "absent";
     const target = pathTarget(planning, member, nodeName);
@@ -363,8 +363,14 @@ const prepareVolume: Prepare = async ({ context, data: { repository }, request, 
     request.claim !== undefined && claimName === request.newName && claimName !== saved.claim.metadata.name;
   if (member.live === undefined && !isStandaloneCopy) checkServiceStopped(saved, live);
   const { claim, volume } = saved;
-  const into = { namespace: live.namespace, name: claimName };
-  const destination = { into, nodeName, path: request.path, isDetached: isStandaloneCopy, slot: slotFor(saved, live) };
+  const targetClaim = { namespace: live.namespace, name: claimName };
+  const destination = {
+    targetClaim,
+    nodeName,
+    path: request.path,
+    isDetached: isStandaloneCopy,
+    slot: slotFor(saved, live),
+  };
   const prepared = await prepareClaim(context, { snapshot: data.snapshot, claim, volume, ...destination });
   const common = { repository, excludes: excludesOf(member), backupTimeMs: Date.parse(data.time) };
   return { ...prepared, stage: (settings, listener) => prepared.stage({ ...common, ...settings }, listener) };
@@ -424,6 +430,7 @@ const preparePath: Prepare = async (planning, member, { snapshot, time }, nodeNa
   };
   return {
     nodeName,
-    stage: ({ finish, runId }, listener) => stagePath(context, { ...restore, finish, group: runId }, listener),
+    stage: ({ finishCommand, runId }, listener) =>
+      stagePath(context, { ...restore, finishCommand, group: runId }, listener),
   };
 };

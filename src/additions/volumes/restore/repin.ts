@@ -55,16 +55,16 @@ export const Repin = z.object({
 export type Repin = z.infer<typeof Repin>;
 
 /**
- * Computes the changes to the workloads, without applying them. `mapFor` returns the node map that applies to a pod
+ * Computes the changes to the workloads, without applying them. `nodeMapFor` returns the node map that applies to a pod
  * template.
  */
-export function planRepins(objects: WorkloadObjects, mapFor: (spec: Spec, namespace: string) => NodeMap): Repin[] {
+export function planRepins(objects: WorkloadObjects, nodeMapFor: (spec: Spec, namespace: string) => NodeMap): Repin[] {
   return Repin.shape.resource.options.flatMap((resource) =>
     (objects[resource] ?? []).flatMap(({ metadata: { namespace = "", name }, spec }) => {
       const pod = (
         "template" in spec ? spec.template : "jobTemplate" in spec ? spec.jobTemplate?.spec?.template : undefined
       )?.spec;
-      const fields = pod === undefined ? {} : repinnedFields(pod, mapFor(pod, namespace));
+      const fields = pod === undefined ? {} : repinnedFields(pod, nodeMapFor(pod, namespace));
       return Object.keys(fields).length === 0 ? [] : [{ resource, namespace, name, fields }];
     }),
   );

@@ -38,10 +38,13 @@ export interface PathReplacement {
   readonly to: string;
   readonly path: string;
   /** A new directory that receives the replaced entry, under its relative path. If unset, the entry is deleted. */
-  readonly aside?: string;
+  readonly replacedDirectory?: string;
 }
 
-export async function replacePath(files: RestoreFiles, { from, to, path, aside }: PathReplacement): Promise<void> {
+export async function replacePath(
+  files: RestoreFiles,
+  { from, to, path, replacedDirectory }: PathReplacement,
+): Promise<void> {
   if ((await files.kindOf(to)) !== "directory")
     throw new StatusError(409, unsafePathReason, `the volume's directory ${to} is missing: restore the entire volume`);
   const existingPrefix = await longestExistingPrefix(files, to, path);
@@ -55,10 +58,10 @@ export async function replacePath(files: RestoreFiles, { from, to, path, aside }
   try {
     await files.move(`${from}/${replacedPath}`, temporaryPath);
     await files.sync(to);
-    if (aside === undefined) await files.remove(`${to}/${replacedPath}`);
+    if (replacedDirectory === undefined) await files.remove(`${to}/${replacedPath}`);
     else if (existingPrefix === path) {
-      await files.makeDirectory(`${aside}/${parent}`);
-      await files.rename(`${to}/${path}`, `${aside}/${path}`);
+      await files.makeDirectory(`${replacedDirectory}/${parent}`);
+      await files.rename(`${to}/${path}`, `${replacedDirectory}/${path}`);
     }
     await files.rename(temporaryPath, `${to}/${replacedPath}`);
   } finally {

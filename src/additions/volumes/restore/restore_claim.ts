@@ -38,7 +38,7 @@ export interface ClaimRestore {
   readonly claim: Claim;
   readonly volume: Volume;
   /** The claim to restore into. It is created if it does not exist. */
-  readonly into: { readonly namespace: string; readonly name: string };
+  readonly targetClaim: { readonly namespace: string; readonly name: string };
   readonly nodeName: string;
   readonly path?: string | undefined;
   /**
@@ -69,9 +69,9 @@ interface Placement extends Pick<VolumeRestore, "volume" | "nodeName" | "epoch">
 /** Runs every check that does not need the backup's data, and changes nothing. */
 export async function prepareClaim(cluster: VolumeCluster, request: ClaimRestore): Promise<PreparedClaim> {
   const { client } = cluster;
-  const { into, snapshot, path } = request;
-  const label = `${into.namespace}/${into.name}`;
-  const claim = await getIfExists(client, persistentVolumeClaimKind, into);
+  const { targetClaim, snapshot, path } = request;
+  const label = `${targetClaim.namespace}/${targetClaim.name}`;
+  const claim = await getIfExists(client, persistentVolumeClaimKind, targetClaim);
   if (claim?.metadata.deletionTimestamp !== undefined)
     throw new BackupError(`the claim ${label} is being deleted. Wait until it is gone, and restore again`);
   const volumeName = claim?.spec.volumeName;
@@ -80,13 +80,13 @@ export async function prepareClaim(cluster: VolumeCluster, request: ClaimRestore
     claim !== undefined &&
     claimedVolume !== undefined &&
     !isBoundTo(claim, claimedVolume) &&
-    !isReservedFor(claimedVolume, into)
+    !isReservedFor(claimedVolume, targetClaim)
   )
     throw new BackupError(
       `the claim ${label} names the volume ${volumeName}, but is not bound to it. Delete the claim first`,
     );
   // An interrupted run may have created the volume, but not the claim.
-  const existingVolume = claimedVolume ?? (volumeName ? undefined : await findLeftoverVolume(client, into));
+  const existingVolume = claimedVolume ?? (volumeName ? undefined : await findLeftoverVolume(client, targetClaim));
   const existingPlacement = existingVolume && (await existingVolumePlacement(cluster, request, existingVolume));
   return {
     nodeName: existingPlacement?.nodeName ?? request.nodeName,
@@ -111,9 +111,12 @@ export async function prepareClaim(cluster: VolumeCluster, request: ClaimRestore
  * Finds the volume that an interrupted restore created for the claim. Ignores a volume that an administrator reserved
  * for the claim, because it contains other data.
  */
-async function findLeftoverVolume(client: Client, into: ClaimRestore["into"]): Promise<Volume | undefined> {
+async function findLeftoverVolume(
+  client: Client,
+  targetClaim: ClaimRestore["targetClaim"],
+): Promise<Volume | undefined> {
   const { items } = await client.listAll(persistentVolumeKind);
-  return items.find((volume) => isReservedFor(volume, into) && restoreHoldOf(volume)?.isNew);
+  return items.find((volume) => isReservedFor(volume, targetClaim) && restoreHoldOf(volume)?.isNew);
 }
 
 async function existingVolumePlacement(
@@ -149,8 +152,13 @@ async function existingVolumePlacement(
 }
 
 function newVolumePlacement(request: ClaimRestore, claim: Claim | undefined, volumeName: string): Placement {
-  const { into, volume: old, nodeName, isDetached, slot } = request;
-  const identity = { volumeName, namespace: into.namespace, claimName: into.name, claimUid: claim?.metadata.uid };
+  const { targetClaim, volume: old, nodeName, isDetached, slot } = request;
+  const identity = {
+    volumeName,
+    namespace: targetClaim.namespace,
+    claimName: targetClaim.name,
+    claimUid: claim?.metadata.uid,
+  };
   const volume = withIdentity(old, { ...identity, isDetached, slot });
   return { volume, nodeName, needsDirectory: true, epoch: isReplicated(old) ? 1 : undefined };
 }
@@ -159,14 +167,14 @@ function newVolumePlacement(request: ClaimRestore, claim: Claim | undefined, vol
  * Returns a name that no volume in the cluster or the trash has. The name is deterministic, so that a repeated restore
  * finds and removes the temporary files of an interrupted one.
  */
-async function findVolumeName(cluster: VolumeCluster, { snapshot, into }: ClaimRestore): Promise<string> {
+async function findVolumeName(cluster: VolumeCluster, { snapshot, targetClaim }: ClaimRestore): Promise<string> {
   const { client, caller } = cluster;
-  const { uid } = (await client.get(namespaceKind, { name: into.namespace })).metadata;
+  const { uid } = (await client.get(namespaceKind, { name: targetClaim.namespace })).metadata;
   const listings = (await readyNodes(cluster)).map((node) => caller.call(node, listTrash, { sizes: false }));
   const entries = (await Promise.allSettled(listings)).flatMap((each) => ("value" in each ? each.value.entries : []));
   const trashedNames = new Set(entries.map(({ volume }) => volume.metadata.name));
   for (let attempt = 0; ; attempt++) {
-    const hash = createHash("sha256").update(`${snapshot.id}/${uid}/${into.name}/${attempt}`).digest("hex");
+    const hash = createHash("sha256").update(`${snapshot.id}/${uid}/${targetClaim.name}/${attempt}`).digest("hex");
     const name = hash.replace(/^(.{8})(.{4})(.{4})(.{4})(.{12}).*/, "pvc-$1-$2-$3-$4-$5");
     if (!trashedNames.has(name) && (await getIfExists(client, persistentVolumeKind, { name })) === undefined)
       return name;
@@ -177,12 +185,14 @@ async function findVolumeName(cluster: VolumeCluster, { snapshot, into }: ClaimR
  * Creates or binds the claim. Call this after the volume exists, so that no empty volume is provisioned for the claim.
  */
 async function bindClaim({ client }: VolumeCluster, request: ClaimRestore, claim: Claim | undefined, volume: Volume) {
-  const { into } = request;
+  const { targetClaim } = request;
   const volumeName = volume.metadata.name;
   const boundAnnotation = { [volumeAnnotations.boundByController]: "yes" };
   if (claim !== undefined) {
     // This fails if the claim got another volume in the meantime, because volumeName is immutable.
-    await client.patch(persistentVolumeClaimKind, into, "application/merge-patch+json", { spec: { volumeName } });
+    await client.patch(persistentVolumeClaimKind, targetClaim, "application/merge-patch+json", {
+      spec: { volumeName },
+    });
     return;
   }
   const { metadata, spec } = editable(request.claim);
@@ -199,13 +209,13 @@ async function bindClaim({ client }: VolumeCluster, request: ClaimRestore, claim
   const becomesOrdinaryClaim = imageVolumeOf(request.claim) !== undefined && imageVolumeRecord === undefined;
   try {
     await client.create(persistentVolumeClaimKind, {
-      metadata: { ...into, labels: becomesOrdinaryClaim ? {} : metadata.labels, annotations },
+      metadata: { ...targetClaim, labels: becomesOrdinaryClaim ? {} : metadata.labels, annotations },
       spec: { ...specWithoutSource, volumeName },
     });
   } catch (error) {
     if (!isAlreadyExists(error)) throw error;
     throw new BackupError(
-      `the claim ${into.namespace}/${into.name} was created during the restore. Restore again with --in-place, and then delete the unused volume ${volumeName}`,
+      `the claim ${targetClaim.namespace}/${targetClaim.name} was created during the restore. Restore again with --in-place, and then delete the unused volume ${volumeName}`,
     );
   }
 }

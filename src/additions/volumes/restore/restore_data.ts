@@ -26,14 +26,14 @@ interface OpenRepository {
   readonly repository: Repository;
   readonly snapshots: readonly Snapshot[];
   /** A node that can read the repository. */
-  readonly reader: string;
+  readonly readerNode: string;
 }
 
 export class DataRestore {
   readonly source: RestoreSource;
   readonly repository: Repository;
   readonly nodeMap: NodeMap;
-  /** The backup's contents, without namespace information. To choose volumes, use the contents that `saved` returns. */
+  /** The backup's contents, without namespace information. To choose volumes, use the contents that `readNamespace` returns. */
   readonly contents: BackupContents;
   readonly #context: RestoreContext;
   readonly #openRepository: OpenRepository;
@@ -59,18 +59,19 @@ export class DataRestore {
     const { repository } = source;
     if (repository === undefined) return undefined;
     const problems: string[] = [];
-    for (const reader of await readyNodes(context)) {
+    for (const readerNode of await readyNodes(context)) {
       const snapshots = await context.caller
-        .call(reader, listSnapshots, { repository })
-        .catch((error: unknown) => void problems.push(`node ${reader}: ${describeError(error)}`));
-      if (snapshots !== undefined) return new DataRestore(context, source, nodeMap, { repository, snapshots, reader });
+        .call(readerNode, listSnapshots, { repository })
+        .catch((error: unknown) => void problems.push(`node ${readerNode}: ${describeError(error)}`));
+      if (snapshots !== undefined)
+        return new DataRestore(context, source, nodeMap, { repository, snapshots, readerNode });
     }
     throw new BackupError(
       `the backup's volume data cannot be read, so nothing was restored: ${problems.join("; ")}. To restore only objects, run wherry restore with --no-volumes`,
     );
   }
 
-  saved(namespace: string, revision?: number): SavedNamespace {
+  readNamespace(namespace: string, revision?: number): SavedNamespace {
     const input = savedInventoryInput(this.source.backup, [namespace], revision, this.#context.random);
     const contents = new BackupContents(this.source, this.#openRepository.snapshots, input.namespaces);
     const items = takeInventory(input).filter((item) => item.namespace === namespace);
@@ -85,7 +86,7 @@ export class DataRestore {
     const hasNamespace = namesIn(this.source.backup, "namespaces", revision).includes(namespace);
     if (hasNamespace && claim?.startsWith("/"))
       return this.earlierPaths(namespace, revision).find(({ path }) => path === claim)?.backup;
-    const claims = hasNamespace && claim !== undefined ? this.saved(namespace, revision).input.claims : [];
+    const claims = hasNamespace && claim !== undefined ? this.readNamespace(namespace, revision).input.claims : [];
     const isInBackup = claim === undefined ? hasNamespace : claims?.some(({ metadata }) => metadata.name === claim);
     return isInBackup ? undefined : this.contents.earlierBackupWith(namespace, claim);
   }
@@ -94,31 +95,33 @@ export class DataRestore {
    * Lists the namespace's host paths that only earlier backups have, for example because its Compose project was down.
    */
   earlierPaths(namespace: string, revision?: number): { readonly path: string; readonly backup: string }[] {
-    const { items, contents } = this.saved(namespace, revision);
+    const { items, contents } = this.readNamespace(namespace, revision);
     return contents.savedPaths(namespace).filter(({ path }) => !items.some((item) => item.path === path));
   }
 
   /** Lists the entry at `path` in a backed-up volume ("" is its root), and its direct children up to a limit. */
-  async files(volumeName: string, path: string) {
+  async listVolumeFiles(volumeName: string, path: string) {
     const { volumes = [] } = savedInventoryInput(this.source.backup, ["kube-system"], undefined, this.#context.random);
     const namespace = volumes.find(({ metadata }) => metadata.name === volumeName)?.spec.claimRef?.namespace;
-    const saved = namespace === undefined ? undefined : this.saved(namespace);
+    const saved = namespace === undefined ? undefined : this.readNamespace(namespace);
     const item = saved?.items.find(({ volume }) => volume?.metadata.name === volumeName);
     const snapshot = saved && item && dataOf(saved, item)?.snapshot;
     if (snapshot === undefined) throw new BackupError(`${this.source.path} has no data for the volume ${volumeName}`);
-    return this.list(snapshot, path);
+    return this.listSnapshotFiles(snapshot, path);
   }
 
-  list(snapshot: Snapshot, path: string) {
-    const { repository, reader } = this.#openRepository;
-    return this.#context.caller.call(reader, listFiles, { repository, snapshot, path: path || undefined });
+  listSnapshotFiles(snapshot: Snapshot, path: string) {
+    const { repository, readerNode } = this.#openRepository;
+    return this.#context.caller.call(readerNode, listFiles, { repository, snapshot, path: path || undefined });
   }
 
   /** Throws if neither this backup nor an earlier one has the output of the pod's dump command. */
   dumpOf(namespace: string, podName: string): ChosenSnapshot {
-    const items = namesIn(this.source.backup, "namespaces").includes(namespace) ? this.saved(namespace).items : [];
+    const items = namesIn(this.source.backup, "namespaces").includes(namespace)
+      ? this.readNamespace(namespace).items
+      : [];
     const item = items.find(({ kind, workloads }) => kind === "dump" && workloads[0]?.pod?.metadata.name === podName);
-    const dump = this.contents.dump(`${namespace}/${podName}`, item?.id);
+    const dump = this.contents.findDump(`${namespace}/${podName}`, item?.id);
     if (dump !== undefined) return dump;
     throw new BackupError(
       `${this.source.path} has no dump of the pod ${namespace}/${podName}. It has dumps of: ${this.contents.dumpedPods().join(", ") || "no pod"}`,
@@ -126,8 +129,13 @@ export class DataRestore {
   }
 
   readDump({ snapshot }: ChosenSnapshot): Promise<AsyncIterable<Uint8Array>> {
-    const { repository, reader } = this.#openRepository;
-    return this.#context.caller.stream(reader, downloadDump, { repository, snapshot }, new AbortController().signal);
+    const { repository, readerNode } = this.#openRepository;
+    return this.#context.caller.stream(
+      readerNode,
+      downloadDump,
+      { repository, snapshot },
+      new AbortController().signal,
+    );
   }
 }
 
@@ -137,5 +145,5 @@ export class DataRestore {
  */
 export function dataOf({ items, contents }: SavedNamespace, item: Item): ChosenSnapshot | undefined {
   const group = items.filter((each) => each.group === item.group && isMember(each));
-  return contents.group(group).chosen.get(item.id) ?? contents.group([item]).chosen.get(item.id);
+  return contents.chooseForGroup(group).chosen.get(item.id) ?? contents.chooseForGroup([item]).chosen.get(item.id);
 }

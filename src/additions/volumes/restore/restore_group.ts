@@ -11,12 +11,12 @@ import { unsafePathReason } from "./replace_path.ts";
 export interface StagedMember {
   readonly bytes: number;
   /** Puts a hold on the member. Returns true if the hold is new, and false if an interrupted restore had left one. */
-  hold(): Promise<boolean>;
+  takeHold(): Promise<boolean>;
   /** Stops the pods that use the member. */
-  stop(): Promise<void>;
+  stopPods(): Promise<void>;
   commit(): Promise<CommitResult>;
   discard(): Promise<void>;
-  release(): Promise<void>;
+  releaseHold(): Promise<void>;
 }
 
 export interface RestoredMember extends CommitResult {
@@ -25,30 +25,30 @@ export interface RestoredMember extends CommitResult {
 
 /**
  * Restores the members, each of which is staged by one of `stageFunctions`. On a failure before the first commit, no
- * data is changed and the new holds are released. On a later failure, `onHeld` is called, and all members stay held
+ * data is changed and the new holds are released. On a later failure, `onLeftOnHold` is called, and all members stay held
  * until another restore completes them.
  */
 export async function restoreGroup(
   stageFunctions: readonly (() => Promise<StagedMember>)[],
-  onHeld?: () => Promise<void>,
+  onLeftOnHold?: () => Promise<void>,
 ): Promise<RestoredMember[]> {
   const [staged, newlyHeld]: [StagedMember[], StagedMember[]] = [[], []];
   const restored: RestoredMember[] = [];
   let isCommitting = false;
   try {
     for (const stage of stageFunctions) staged.push(await stage());
-    for (const member of staged) if (await member.hold()) newlyHeld.push(member);
-    for (const member of staged) await member.stop();
+    for (const member of staged) if (await member.takeHold()) newlyHeld.push(member);
+    for (const member of staged) await member.stopPods();
     isCommitting = true;
     for (const member of staged) restored.push({ ...(await member.commit()), bytes: member.bytes });
   } catch (error) {
     for (const member of staged.slice(restored.length)) await member.discard().catch(() => undefined);
     // An unsafe path is rejected before any data changes, so it counts as a failure before the first commit.
     const wasRejected = restored.length === 0 && error instanceof StatusError && error.reason === unsafePathReason;
-    if (isCommitting && !wasRejected) await onHeld?.();
-    else for (const member of newlyHeld) await member.release().catch(() => undefined);
+    if (isCommitting && !wasRejected) await onLeftOnHold?.();
+    else for (const member of newlyHeld) await member.releaseHold().catch(() => undefined);
     throw error;
   }
-  for (const member of staged) await member.release();
+  for (const member of staged) await member.releaseHold();
   return restored;
 }

@@ -91,7 +91,7 @@ export async function planNamespaceRestore(
   );
   const copies = restorableInTarget
     .filter((each) => !(isClaim(each) && supersededClaimNames.includes(nameOf(each))))
-    .map((each) => withNodesRemapped(each, dataPlan?.nodes.moves ?? {}))
+    .map((each) => withNodesRemapped(each, dataPlan?.nodes.replacementNodes ?? {}))
     .map((each) => ({ label: labelOf(each), ...(isCopy ? withoutSharedWrites(each) : { copy: each }) }));
   const isUsed = imageFilter(() => originals);
   return {
@@ -121,7 +121,7 @@ async function checkOnlyWriter(
 ): Promise<void> {
   const problem = await secondWriterProblem(client, {
     namespace,
-    saved: inventoryInputOf(objects),
+    savedObjects: inventoryInputOf(objects),
     wasSharing(other) {
       const names = namesIn(backup, "namespaces", revision).filter((name) => name === other.workload.namespace);
       return writersIn(savedInventoryInput(backup, names, revision, random)).some((each) => isSameWriter(each, other));
@@ -202,7 +202,7 @@ export async function restoreNamespace(
   await creator.restoreOwners(plan);
   for (const line of await describeHostAndPortConflicts(context.client, namespace))
     await context.warn(`WARNING: ${line}`);
-  return (await volumeRestore.finish()) && creator.isComplete && !hasImageFailed;
+  return (await volumeRestore.reportOutcomes()) && creator.isComplete && !hasImageFailed;
 }
 
 /** Loads the saved images into the nodes. Resolves to true if no load failed. */
@@ -215,7 +215,7 @@ async function restoreImages(
   let isComplete = true;
   for (const { snapshot, image, node } of images)
     try {
-      const nodeName = nodes.forImage(node);
+      const nodeName = nodes.chooseForImage(node);
       const { isLoaded } = await context.caller.call(nodeName, loadImage, { repository, snapshot, image });
       if (isLoaded) await context.print(`image ${image} restored on node ${nodeName}`);
     } catch (error) {

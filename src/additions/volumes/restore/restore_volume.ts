@@ -72,7 +72,7 @@ export interface VolumeRestore {
    */
   readonly epoch?: number | undefined;
   /** The command that finishes this restore if it is interrupted. */
-  readonly finish: string;
+  readonly finishCommand: string;
   /** Patterns of the files that backups leave out. An existing volume keeps these files. */
   readonly excludes?: readonly string[] | undefined;
   /** The backup's time. It is recorded with the replaced data. */
@@ -134,8 +134,8 @@ export async function stageVolume(
   return {
     bytes,
     discard,
-    hold: async () => existing !== undefined && putHold(cluster, request, isCommitted ? committedData : undefined),
-    async stop() {
+    takeHold: async () => existing !== undefined && putHold(cluster, request, isCommitted ? committedData : undefined),
+    async stopPods() {
       if (existing === undefined) return;
       await checkUnmoved(client, existing);
       await stopPods(cluster, name, { nodeName, signal, report });
@@ -171,7 +171,7 @@ export async function stageVolume(
       }
       return committed;
     },
-    release: () => releaseHold(cluster, name, restoreOperation),
+    releaseHold: () => releaseHold(cluster, name, restoreOperation),
   };
 }
 
@@ -191,12 +191,15 @@ function checkHold(name: string, existingHold: VolumeHold | undefined, path: str
     throw heldError(name, existingHold);
 }
 
-function holdRequest({ path, finish, runId }: VolumeRestore, data: Readonly<Record<string, string>>): HoldRequest {
+function holdRequest(
+  { path, finishCommand, runId }: VolumeRestore,
+  data: Readonly<Record<string, string>>,
+): HoldRequest {
   const reason = `${path ?? "its data"} is being restored from a backup`;
   return {
     operation: restoreOperation,
     reason,
-    finish,
+    finish: finishCommand,
     data: { ...data, ...(path && { path }), ...(runId && { runId }) },
   };
 }

@@ -24,7 +24,7 @@ const claimOf = (identity: typeof boundClaimRef): Observed<PersistentVolumeClaim
 });
 
 test("does not bind a PVC to a volume whose claimRef has a different UID", () => {
-  const state = { backedUp: [volume], present: [volume], nodes: [], isSameCluster: true };
+  const state = { backedUpVolumes: [volume], existingVolumes: [volume], nodes: [], isSameCluster: true };
   expect(planRestoredClaim(claimOf(boundClaimRef), state)).toMatchObject({ volume });
   expect(volumeOfClaim(claimOf(boundClaimRef), [volume])).toBe(volume);
   for (const other of [{}, { name: "other" }, { namespace: "other" }]) {

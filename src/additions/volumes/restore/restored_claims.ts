@@ -28,9 +28,9 @@ export type ClaimPlan =
 
 export interface VolumeState {
   /** The volumes in the backup. */
-  readonly backedUp: readonly Volume[];
+  readonly backedUpVolumes: readonly Volume[];
   /** The volumes in the cluster. Undefined if the user may not list volumes. */
-  readonly present: readonly Volume[] | undefined;
+  readonly existingVolumes: readonly Volume[] | undefined;
   readonly nodes: readonly string[];
   /** Whether the backup is being restored into the cluster that it was taken from. */
   readonly isSameCluster: boolean;
@@ -42,16 +42,16 @@ const classOf = ({ metadata, spec }: Claim | Volume) =>
   metadata.annotations?.[storageClassAnnotation] ?? spec.storageClassName ?? "";
 
 export function planRestoredClaim(claim: Claim, state: VolumeState): ClaimPlan {
-  const { backedUp, present } = state;
+  const { backedUpVolumes, existingVolumes } = state;
   // The claim may have been bound after the backup was taken.
-  const laterBoundVolume = present?.find(({ spec }) => spec.claimRef?.uid === claim.metadata.uid);
+  const laterBoundVolume = existingVolumes?.find(({ spec }) => spec.claimRef?.uid === claim.metadata.uid);
   const volumeName = claim.spec.volumeName || laterBoundVolume?.metadata.name;
   if (volumeName === undefined) return { action: "keep" };
-  if (present === undefined)
+  if (existingVolumes === undefined)
     return { action: "hold", volumeName, why: `you may not list volumes, so ${volumeName} could not be checked` };
   const wasBound = hasAnnotation(claim, volumeAnnotations.bindCompleted) || laterBoundVolume !== undefined;
-  const backedUpVolume = backedUp.find(({ metadata }) => metadata.name === volumeName);
-  const volume = present.find(({ metadata }) => metadata.name === volumeName);
+  const backedUpVolume = backedUpVolumes.find(({ metadata }) => metadata.name === volumeName);
+  const volume = existingVolumes.find(({ metadata }) => metadata.name === volumeName);
   // Trust only the volume's claimRef, because any user can write a claim's volumeName and annotations.
   const isForeign =
     backedUpVolume?.spec.claimRef !== undefined &&
@@ -59,10 +59,10 @@ export function planRestoredClaim(claim: Claim, state: VolumeState): ClaimPlan {
     !isReservedFor(backedUpVolume, claim.metadata);
   if (isForeign && laterBoundVolume === undefined) return { action: "keep" };
   if (!wasBound && (volume === undefined || !refersToClaim(volume, claim))) return { action: "keep" };
-  if (volume === undefined) return planWithoutVolume(claim, volumeName, backedUpVolume, { ...state, present });
+  if (volume === undefined) return planWithoutVolume(claim, volumeName, backedUpVolume, { ...state, existingVolumes });
   if (volume.metadata.deletionTimestamp !== undefined)
     return (
-      planNewVolume(claim, volume, `its volume ${volumeName} is being deleted`, present) ?? {
+      planNewVolume(claim, volume, `its volume ${volumeName} is being deleted`, existingVolumes) ?? {
         action: "hold",
         volumeName,
         why: `its volume ${volumeName} is being deleted`,
@@ -91,11 +91,11 @@ function planWithoutVolume(
   claim: Claim,
   volumeName: string,
   backedUpVolume: Volume | undefined,
-  { present, nodes, isSameCluster }: VolumeState & { readonly present: readonly Volume[] },
+  { existingVolumes, nodes, isSameCluster }: VolumeState & { readonly existingVolumes: readonly Volume[] },
 ): ClaimPlan {
   const goneMessage = `its volume ${volumeName} no longer exists`;
   if (backedUpVolume === undefined) return { action: "hold", volumeName, why: goneMessage };
-  const sameStorageVolume = present.find((volume) => isSameStorage(backedUpVolume, volume));
+  const sameStorageVolume = existingVolumes.find((volume) => isSameStorage(backedUpVolume, volume));
   if (sameStorageVolume !== undefined)
     return {
       action: "hold",
@@ -107,14 +107,19 @@ function planWithoutVolume(
   // Re-create the volume only in the same cluster. Elsewhere, the original cluster may still use the storage.
   if (isRetained && isSameCluster && isReachable) return { action: "recreate", volume: backedUpVolume };
   const why = `${isSameCluster ? goneMessage : `its volume ${volumeName} is not in this cluster`} (it was ${locationOf(backedUpVolume)})`;
-  return planNewVolume(claim, backedUpVolume, why, present) ?? { action: "hold", volumeName, why };
+  return planNewVolume(claim, backedUpVolume, why, existingVolumes) ?? { action: "hold", volumeName, why };
 }
 
 /**
  * Plans a new, empty volume for the claim. Returns undefined unless the `old` volume was dynamically provisioned for
  * the claim.
  */
-function planNewVolume(claim: Claim, old: Volume, why: string, present: readonly Volume[]): ClaimPlan | undefined {
+function planNewVolume(
+  claim: Claim,
+  old: Volume,
+  why: string,
+  existingVolumes: readonly Volume[],
+): ClaimPlan | undefined {
   if (imageVolumeOf(claim) !== undefined) return { action: "provision", why };
   if (
     !hasAnnotation(old, volumeAnnotations.provisionedBy) ||
@@ -122,7 +127,7 @@ function planNewVolume(claim: Claim, old: Volume, why: string, present: readonly
   )
     return undefined;
   // The binder prefers an existing unbound volume to provisioning a new one, and that volume may contain other data.
-  const unboundVolume = present.find(
+  const unboundVolume = existingVolumes.find(
     (volume) => volume.spec.claimRef === undefined && classOf(volume) === classOf(claim),
   );
   if (unboundVolume === undefined) return { action: "provision", why };

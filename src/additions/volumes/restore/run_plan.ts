@@ -69,7 +69,7 @@ export function describePlan(plan: DataPlan): string[] {
     if (action === "keep") return [`${label} keeps the data that it has. To replace it, add --in-place`];
     if (data === undefined) {
       // The outcome for a claim without data is reported when the claim is bound.
-      if (!request.inPlace && claimName !== undefined && !missing?.isElsewhere) return [];
+      if (!request.inPlace && claimName !== undefined && !missing?.isInOtherBackup) return [];
       return [`WARNING: the backup has NO DATA for ${label}, because ${missing?.reason}`];
     }
     const what = request.path === undefined ? label : `${request.path} in ${label}`;
@@ -89,7 +89,7 @@ export function describePlan(plan: DataPlan): string[] {
 const shellQuote = (text: string) => (/^[\w./:=@-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`);
 
 /** Returns the command that resumes the restore at this group. If possible, it skips the groups that are finished. */
-function finishCommand(
+function finishCommandOf(
   { source, nodeMap }: DataRestore,
   plan: DataPlan,
   restoredMembers: readonly ReadyMember[],
@@ -147,18 +147,18 @@ async function interruptedRunId({ client }: RestoreContext, group: readonly Read
 /** Prepares a group's restore. Returns the members to write, and for each a function that stages it at most once. */
 async function prepareRun(context: RestoreContext, data: DataRestore, plan: DataPlan, group: readonly ReadyMember[]) {
   const writes = group.flatMap((member) => (member.write === undefined ? [] : [{ ...member, ...member.write }]));
-  const finish = finishCommand(data, plan, writes);
+  const finishCommand = finishCommandOf(data, plan, writes);
   const runId = (await interruptedRunId(context, group)) ?? newRunId(context);
   const staged: StagedMember[] = [];
   const stages = writes.map((member, index) => async () => {
     const progress = context.progress(labelOf(member));
     const listener = { onProgress: progress.show, report: (line: string) => void context.warn(line) };
-    const result = staged[index] ?? (await member.stage({ finish, runId }, listener).finally(progress.clear));
+    const result = staged[index] ?? (await member.stage({ finishCommand, runId }, listener).finally(progress.clear));
     staged[index] = result;
     return result;
   });
   const paths = writes.flatMap(({ claimName, saved }) => (claimName === undefined ? (saved?.path ?? []) : []));
-  return { group, writes, finish, stages, staged, paths, labels: writes.map(labelOf).join(", ") };
+  return { group, writes, finishCommand, stages, staged, paths, labels: writes.map(labelOf).join(", ") };
 }
 
 type GroupRun = Awaited<ReturnType<typeof prepareRun>>;
@@ -180,11 +180,11 @@ export async function runPlan(context: RestoreContext, data: DataRestore, plan: 
     for (const [index, run] of runs.entries())
       if (!runs.slice(0, index).some((earlier) => haveOverlappingPaths(earlier, run)))
         for (const stage of run.stages) await stage();
-    for (const { group, writes, finish, stages, labels } of runs) {
+    for (const { group, writes, finishCommand, stages, labels } of runs) {
       const restored = await restoreGroup(stages, () => {
         startedCount++;
         return context.warn(
-          `The restore of ${labels} is unfinished, and their pods stay stopped. To finish it, run: ${finish}`,
+          `The restore of ${labels} is unfinished, and their pods stay stopped. To finish it, run: ${finishCommand}`,
         );
       });
       [finishedCount, startedCount] = [finishedCount + 1, startedCount + 1];
@@ -205,8 +205,8 @@ export async function runPlan(context: RestoreContext, data: DataRestore, plan: 
         `Restored before the failure: ${labels.join(", ")}. Replaced data is kept, as described above`,
       );
     }
-    for (const { labels, finish } of startedCount > 0 ? unstartedRuns : [])
-      await context.warn(`Not restored: ${labels}. To continue, run: ${finish}`);
+    for (const { labels, finishCommand } of startedCount > 0 ? unstartedRuns : [])
+      await context.warn(`Not restored: ${labels}. To continue, run: ${finishCommand}`);
     throw error;
   }
   const replacedVolumes = plan.groups

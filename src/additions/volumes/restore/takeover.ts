@@ -68,7 +68,7 @@ export function planTakeover(
   );
   const replacedNames = replacedNodes({ nodeName, nodeMap });
   const conflictingPaths = collidingPaths(paths, (node) => successorOf({ nodeName, nodeMap }, node));
-  const mapFor = nodeMapExceptPaths(nodeMap, conflictingPaths);
+  const nodeMapFor = nodeMapExceptPaths(nodeMap, conflictingPaths);
   const labels: Takeover["labels"] = {};
   const expected: Takeover["expected"] = {};
   const pods: Takeover["pods"] = [];
@@ -84,14 +84,14 @@ export function planTakeover(
     else {
       const successor = nodeMap[name] ?? nodeName;
       if (Object.keys(userLabels).length > 0) labels[successor] = { ...userLabels, ...labels[successor] };
-      pods.push(...barePods.map((manifest) => repinnedPod(manifest, mapFor)));
+      pods.push(...barePods.map((manifest) => repinnedPod(manifest, nodeMapFor)));
     }
   }
-  const [repins, collisions] = [planRepins(objects, mapFor), conflictingPaths.map(({ id }) => id)];
+  const [repins, collisions] = [planRepins(objects, nodeMapFor), conflictingPaths.map(({ id }) => id)];
   return { nodeName, isSameHost, nodeMap, labels, pods, expected, repins, collisions, isApplied: false };
 }
 
-type MapFor = (spec: DeepReadonly<PodSpec>) => NodeMap;
+type NodeMapLookup = (spec: DeepReadonly<PodSpec>) => NodeMap;
 type Manifest = Takeover["pods"][number];
 
 /**
@@ -99,7 +99,7 @@ type Manifest = Takeover["pods"][number];
  * remapped, because they would run on another workload's data.
  */
 const nodeMapExceptPaths =
-  (nodeMap: NodeMap, conflictingPaths: readonly PendingPath[]): MapFor =>
+  (nodeMap: NodeMap, conflictingPaths: readonly PendingPath[]): NodeMapLookup =>
   (spec) =>
     conflictingPaths.some((each) => each.oldNode === pinnedNodeOf(spec) && mountsPath(spec, each)) ? {} : nodeMap;
 
@@ -118,10 +118,10 @@ function barePodsOf({ pods = [] }: WorkloadObjects, node: string, paths: readonl
     });
 }
 
-function repinnedPod(manifest: Manifest, mapFor: MapFor): Manifest {
+function repinnedPod(manifest: Manifest, nodeMapFor: NodeMapLookup): Manifest {
   // Safe cast: `barePodsOf` wrote the manifest.
   const spec = manifest.spec as PodSpec;
-  return { ...manifest, spec: { ...spec, ...repinnedFields(spec, mapFor(spec)) } };
+  return { ...manifest, spec: { ...spec, ...repinnedFields(spec, nodeMapFor(spec)) } };
 }
 
 export const mountsPath = ({ volumes = [] }: DeepReadonly<PodSpec>, { path }: PendingPath): boolean =>
@@ -230,15 +230,15 @@ export async function replaceDeletedNode(
 ): Promise<void> {
   const { client } = options;
   const { labels = {}, pods = [] } = expected[deletedNode] ?? {};
-  const mapFor = nodeMapExceptPaths({ [deletedNode]: nodeName }, conflictingPaths);
+  const nodeMapFor = nodeMapExceptPaths({ [deletedNode]: nodeName }, conflictingPaths);
   await addLabels(client, nodeName, labels);
   const objects = await readInventoryInput(client);
-  await applyRepins(options, planRepins(objects, mapFor));
+  await applyRepins(options, planRepins(objects, nodeMapFor));
   for (const pod of objects.pods ?? [])
     if (pod.spec.nodeName === deletedNode && !hasFinished(pod)) await deletePod(client, pod, 0);
   await createPods(
     options,
-    pods.map((manifest) => repinnedPod(manifest, mapFor)),
+    pods.map((manifest) => repinnedPod(manifest, nodeMapFor)),
   );
 }
 

@@ -57,7 +57,7 @@ export interface FallbackCopy {
 
 export interface ClaimState extends DeletedClaim {
   /** The existing claim that has replaced the deleted claim, if any, and the volume that is bound to it. */
-  readonly current: Claim | undefined;
+  readonly currentClaim: Claim | undefined;
   readonly currentVolume: Volume | undefined;
   /** The copies on nodes that missed the deletion. */
   readonly poolCopies: readonly FallbackCopy[];
@@ -68,7 +68,7 @@ export interface PlanContext {
   readonly volumes: readonly Volume[];
   readonly nowMs: number;
   /** Whether older data may be used even though newer data may still exist on an unreachable node. */
-  readonly partial: boolean;
+  readonly allowPartial: boolean;
 }
 
 export type DataPlan =
@@ -78,9 +78,9 @@ export type DataPlan =
       readonly volume: PersistentVolume & { readonly metadata: { readonly name: string } };
       readonly recovery: Recovery | undefined;
       /** The other nodes' copies of a replicated volume. */
-      readonly parts: readonly Recovery[];
+      readonly secondaryCopies: readonly Recovery[];
       /** The copy that replaces the holder's lost data, if one is used. */
-      readonly spare?: FallbackCopy | undefined;
+      readonly fallbackCopy?: FallbackCopy | undefined;
     }
   /** Bind the claim to the existing PersistentVolume, which was retained or was created by an earlier undelete. */
   | { readonly action: "rebind"; readonly volume: Volume; readonly recovery: Recovery | undefined }
@@ -129,17 +129,18 @@ export function planData(state: ClaimState, context: PlanContext): DataPlan {
   const { key, currentVolume } = state;
   const entries = trash.deletions.flatMap((each) => each.entries).filter((each) => dataKeyOf(each) === key);
   const entry = entries.find((each) => !isSecondaryCopy(each));
-  const parts = entries.filter(isSecondaryCopy);
+  const secondaryCopies = entries.filter(isSecondaryCopy);
   const existingVolume = volumes.find((volume) => hasDataOf(volume, state));
   if (existingVolume !== undefined && !isAbandoned(existingVolume, trash))
     return planForExistingVolume(state, existingVolume, entry, trash);
-  if (entry === undefined) return planFromFallback(state, parts, context) ?? planMissing(state, trash);
+  if (entry === undefined) return planFromFallback(state, secondaryCopies, context) ?? planMissing(state, trash);
   const isOwnDirectory = entry.storage === undefined && localPathLocation(entry.volume) !== undefined;
-  if (isOwnDirectory || replicaRecordOf(entry.volume) !== undefined) return planRecovery(state, entry, parts, context);
+  if (isOwnDirectory || replicaRecordOf(entry.volume) !== undefined)
+    return planRecovery(state, entry, secondaryCopies, context);
   const isComposeImageVolume = imageVolumeOf(entry.volume) !== undefined && Boolean(entry.volume.spec.claimRef?.name);
   if (currentVolume !== undefined && (isComposeImageVolume || currentVolume.spec.local?.path === entry.originalPath))
     return planSwap(currentVolume, entry, trash);
-  if (isComposeImageVolume) return planRecovery(state, entry, parts, context);
+  if (isComposeImageVolume) return planRecovery(state, entry, secondaryCopies, context);
   return missingBecause(`this data cannot be bound again; copy it from ${entry.path} on node ${entry.nodeName}`);
 }
 
@@ -155,7 +156,7 @@ function planForExistingVolume(
   entry: NodeEntry | undefined,
   trash: TrashContents,
 ): DataPlan {
-  const { claim, current, currentVolume, deletion } = state;
+  const { claim, currentClaim, currentVolume, deletion } = state;
   const { name, uid, deletionTimestamp } = existingVolume.metadata;
   const { claimRef, persistentVolumeReclaimPolicy: policy } = existingVolume.spec;
   const recovery = recoveryOf(existingVolume);
@@ -171,7 +172,7 @@ function planForExistingVolume(
       `a restore has replaced the data in its volume ${name}; undelete that with --id ${replacedEntry.id}`,
     );
   const isSwapping = holdOf(existingVolume)?.data?.swap !== undefined;
-  if (uid === currentVolume?.metadata.uid && (isSwapping || current?.metadata.name !== claim.metadata.name))
+  if (uid === currentVolume?.metadata.uid && (isSwapping || currentClaim?.metadata.name !== claim.metadata.name))
     return trash.unreachable.has(nodeName)
       ? unreachablePlan(nodeName)
       : { action: "swap", volume: existingVolume, entry };
@@ -180,7 +181,7 @@ function planForExistingVolume(
     (claimRef.namespace !== claim.metadata.namespace || claimRef.name !== claim.metadata.name)
   )
     return missingBecause(`its volume ${name} now belongs to ${claimRef.namespace}/${claimRef.name}`);
-  const isReleased = claimRef?.uid !== undefined && claimRef.uid !== "" && claimRef.uid !== current?.metadata.uid;
+  const isReleased = claimRef?.uid !== undefined && claimRef.uid !== "" && claimRef.uid !== currentClaim?.metadata.uid;
   // A volume whose holder is lost does not count as being deleted, so its standby can be promoted. This is safe,
   // because a holder that returns checks again before it deletes anything.
   const hasLostHolder = replicaRecordOf(existingVolume) !== undefined && !trash.retentionMs.has(nodeName);
@@ -188,11 +189,11 @@ function planForExistingVolume(
   if ((isDeleted || recovery !== undefined) && trash.unreachable.has(nodeName)) return unreachablePlan(nodeName);
   if (isDeleted || deletionTimestamp !== undefined)
     return { action: "wait", why: `its volume ${name} is still being deleted` };
-  if (current?.spec.volumeName === name && current.metadata.deletionTimestamp !== undefined)
+  if (currentClaim?.spec.volumeName === name && currentClaim.metadata.deletionTimestamp !== undefined)
     return { action: "wait", why: "it is still being deleted, which finishes when no pod uses it" };
   // Only a cluster restore re-creates a claim with its old UID. Trash entries that the restore did not update, such as
   // those on other nodes, still have that UID as their key.
-  const isRestored = current?.metadata.uid === state.key;
+  const isRestored = currentClaim?.metadata.uid === state.key;
   const leftoverEntry = entry ?? deletion.entries.find((each) => isRestored && dataKeyOf(each) === state.key);
   if (leftoverEntry !== undefined && leftoverEntry.id !== recovery?.id)
     return missingBecause(
@@ -219,14 +220,14 @@ function planMissing({ claim, oldVolume }: ClaimState, trash: TrashContents): Da
   );
 }
 
-function planSwap(volume: Volume, entry: NodeEntry, { outdated }: TrashContents): DataPlan {
+function planSwap(volume: Volume, entry: NodeEntry, { outdatedNodes }: TrashContents): DataPlan {
   const { nodeName } = entry;
   const [node, claim] = [nodeOfVolume(volume), volume.spec.claimRef];
   if (node !== nodeName)
     return missingBecause(
       `its data is on node ${nodeName}, but the volume that replaced it is on node ${node}. First run "wherry volume move ${claim?.name} -n ${claim?.namespace} --to ${nodeName}"`,
     );
-  if (outdated.has(nodeName))
+  if (outdatedNodes.has(nodeName))
     return missingBecause(`node ${nodeName} must be upgraded before it can replace this volume`);
   return { action: "swap", volume, entry };
 }
@@ -234,7 +235,7 @@ function planSwap(volume: Volume, entry: NodeEntry, { outdated }: TrashContents)
 function planRecovery(
   state: ClaimState,
   entry: NodeEntry,
-  parts: readonly NodeEntry[],
+  secondaryCopies: readonly NodeEntry[],
   context: PlanContext,
 ): DataPlan {
   const { id, nodeName, originalPath } = entry;
@@ -247,7 +248,7 @@ function planRecovery(
     const isSettled = record.state !== "Conflict" && record.state !== "Promoting";
     const next = isSettled ? ({ state: record.standby ? "Copying" : "Alone", reason: undefined } as const) : {};
     const volume = volumeFor(state, entry.volume, volumeName, { ...record, ...next }, context.nowMs);
-    return withRecovery(volume, entry, parts);
+    return withRecovery(volume, entry, secondaryCopies);
   }
   let path = originalPath;
   if (localPathLocation(entry.volume) !== undefined) {
@@ -258,15 +259,19 @@ function planRecovery(
     spec.nodeAffinity = { required: { nodeSelectorTerms: [{ matchExpressions }] } };
   }
   const volume = volumeFor(state, { ...entry.volume, spec }, volumeName, undefined, context.nowMs);
-  return { action: "recover", volume, recovery: { nodeName, id, path }, parts: [] };
+  return { action: "recover", volume, recovery: { nodeName, id, path }, secondaryCopies: [] };
 }
 
 /** Recovers a replicated volume from a copy on a node other than its holder. Undefined if there is no copy. */
-function planFromFallback(state: ClaimState, parts: readonly NodeEntry[], context: PlanContext): DataPlan | undefined {
-  const { trash, nowMs, partial } = context;
-  const old = parts[0]?.volume ?? state.oldVolume;
+function planFromFallback(
+  state: ClaimState,
+  secondaryCopies: readonly NodeEntry[],
+  context: PlanContext,
+): DataPlan | undefined {
+  const { trash, nowMs, allowPartial } = context;
+  const old = secondaryCopies[0]?.volume ?? state.oldVolume;
   const record = old && replicaRecordOf(old);
-  const fallbacks = parts.flatMap((entry): FallbackCopy[] => {
+  const fallbacks = secondaryCopies.flatMap((entry): FallbackCopy[] => {
     const { nodeName, trashedAtMs, pool } = entry;
     // Older Wherry releases did not record a part's contents, and trashed only the standby's copy.
     if (pool === undefined) return [{ nodeName, entry, timeMs: trashedAtMs }];
@@ -274,20 +279,20 @@ function planFromFallback(state: ClaimState, parts: readonly NodeEntry[], contex
     if (copy !== undefined) return [{ nodeName, entry, copy, timeMs: parseCopyName(copy)?.takenAtMs ?? 0 }];
     return pool.snapshot ? [{ nodeName, entry, timeMs: pool.snapshot.createdAtMs, snapshot: pool.snapshot.name }] : [];
   });
-  const [spare] = [...fallbacks, ...state.poolCopies].sort((a, b) => b.timeMs - a.timeMs);
-  if (old === undefined || record === undefined || spare === undefined) return undefined;
+  const [fallbackCopy] = [...fallbacks, ...state.poolCopies].sort((a, b) => b.timeMs - a.timeMs);
+  if (old === undefined || record === undefined || fallbackCopy === undefined) return undefined;
   const { holder } = record;
   const isProtected = record.state === "Protected" && record.copiedAt === undefined;
-  const isCurrent = spare.snapshot === undefined && spare.nodeName === record.standby && isProtected;
-  if (!partial && (trash.unreachable.has(holder) || !isCurrent)) {
+  const isCurrent = fallbackCopy.snapshot === undefined && fallbackCopy.nodeName === record.standby && isProtected;
+  if (!allowPartial && (trash.unreachable.has(holder) || !isCurrent)) {
     const problem = trash.unreachable.has(holder)
       ? `its data is on node ${holder}, which is unreachable. Start that node, or`
       : `node ${holder} no longer has its data;`;
     return missingBecause(
-      `${problem} add --partial to continue from ${describeFallback(spare)}, which may lack later writes`,
+      `${problem} add --partial to continue from ${describeFallback(fallbackCopy)}, which may lack later writes`,
     );
   }
-  const { snapshot, copy, nodeName, entry } = spare;
+  const { snapshot, copy, nodeName, entry } = fallbackCopy;
   // Increase the epoch (the counter of holder changes), so that the old holder preserves its data if it returns.
   const promotedRecord: ReplicaRecord = {
     ...record,
@@ -300,8 +305,11 @@ function planFromFallback(state: ClaimState, parts: readonly NodeEntry[], contex
     },
   };
   const name = entry === undefined ? old.metadata.name : nameFor(entry, context.volumes);
-  const otherParts = parts.filter((part) => part !== entry);
-  return { ...withRecovery(volumeFor(state, old, name, promotedRecord, nowMs), entry, otherParts), spare };
+  const otherSecondaryCopies = secondaryCopies.filter((part) => part !== entry);
+  return {
+    ...withRecovery(volumeFor(state, old, name, promotedRecord, nowMs), entry, otherSecondaryCopies),
+    fallbackCopy,
+  };
 }
 
 /**
@@ -328,14 +336,19 @@ type RecoverPlan = Extract<DataPlan, { action: "recover" }>;
 function withRecovery(
   volume: RecoverPlan["volume"],
   entry: NodeEntry | undefined,
-  parts: readonly NodeEntry[],
+  secondaryCopies: readonly NodeEntry[],
 ): RecoverPlan {
   const recoveryFor = ({ nodeName, id, originalPath }: NodeEntry) => ({
     nodeName,
     id,
     path: `${parentOf(originalPath)}/${volume.metadata.name}`,
   });
-  return { action: "recover", volume, recovery: entry && recoveryFor(entry), parts: parts.map(recoveryFor) };
+  return {
+    action: "recover",
+    volume,
+    recovery: entry && recoveryFor(entry),
+    secondaryCopies: secondaryCopies.map(recoveryFor),
+  };
 }
 
 /**
@@ -398,12 +411,12 @@ export function claimFor({ volume }: NodeEntry): Claim {
   return { apiVersion: "v1", kind: "PersistentVolumeClaim", metadata, spec, status: {} } as unknown as Claim;
 }
 
-/** Whether a claim like `current`, which a StatefulSet may create again, would bind to the volume. */
-export function wouldBind(current: Claim, { spec }: PersistentVolume | Volume): boolean {
-  const requestedSize = parseQuantity(current.spec.resources?.requests?.storage ?? "0");
+/** Whether a claim like `currentClaim`, which a StatefulSet may create again, would bind to the volume. */
+export function wouldBind(currentClaim: Claim, { spec }: PersistentVolume | Volume): boolean {
+  const requestedSize = parseQuantity(currentClaim.spec.resources?.requests?.storage ?? "0");
   return (
     compareQuantities(requestedSize, parseQuantity(spec?.capacity?.storage ?? "0")) <= 0 &&
-    (current.spec.accessModes ?? []).every((mode) => spec?.accessModes?.includes(mode)) &&
-    (current.spec.volumeMode ?? "Filesystem") === (spec?.volumeMode ?? "Filesystem")
+    (currentClaim.spec.accessModes ?? []).every((mode) => spec?.accessModes?.includes(mode)) &&
+    (currentClaim.spec.volumeMode ?? "Filesystem") === (spec?.volumeMode ?? "Filesystem")
   );
 }

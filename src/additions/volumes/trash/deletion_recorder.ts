@@ -107,7 +107,7 @@ export class DeletionRecorder {
     while (!signal.aborted) {
       try {
         const { summaries, incomplete } = await listKeptRecords(client);
-        this.#expiry.retain([...summaries, ...incomplete].map(({ id }) => id));
+        this.#expiry.retainOnly([...summaries, ...incomplete].map(({ id }) => id));
         for (const { id, deletedAtMs } of summaries)
           if (this.#expiry.isExpired(id, deletedAtMs)) await removeKeptRecord(client, id);
         for (const { id, createdAtMs } of incomplete)

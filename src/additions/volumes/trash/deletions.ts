@@ -9,7 +9,7 @@ import { StatusError } from "../../../kinds/meta/status_error.ts";
 import { replicaRecordOf } from "../../../kinds/storage/replicated.ts";
 import type { KeepReason } from "../../inventory/gate.ts";
 import type { VolumeCluster } from "../cluster.ts";
-import { dataKeyOf, displacementOf, holderStateOf, isSecondaryCopy, whyKeepEntry } from "./keep.ts";
+import { dataKeyOf, holderStateOf, isSecondaryCopy, replacementInfoOf, whyKeepEntry } from "./keep.ts";
 import { type KeptSummary, listKeptRecords, removeKeptRecord } from "./kept_objects.ts";
 import { listTrash, purgeFromTrash, type TrashListing } from "./operations.ts";
 import { separateDeletions } from "./repeated_deletions.ts";
@@ -54,7 +54,7 @@ export interface TrashContents {
   /** The trash retention period of each node that responded. */
   readonly retentionMs: ReadonlyMap<string, number>;
   /** The nodes that run an older Wherry release, which lets all data expire. */
-  readonly outdated: ReadonlySet<string>;
+  readonly outdatedNodes: ReadonlySet<string>;
   /** The error of each node that did not respond. */
   readonly unreachable: ReadonlyMap<string, string>;
 }
@@ -68,19 +68,19 @@ export async function listDeletions(
   const [{ summaries }, nodes] = await Promise.all([listKeptRecords(client), client.listAll(nodeKind)]);
   const retentionMs = new Map<string, number>();
   const unreachable = new Map<string, string>();
-  const outdated = new Set<string>();
+  const outdatedNodes = new Set<string>();
   const listings = nodes.items.map(async ({ metadata: { name: nodeName } }) => {
     try {
       const listing = await caller.call(nodeName, listTrash, { sizes: withSizes }, signal && { signal });
       retentionMs.set(nodeName, listing.retentionMs);
-      if (!listing.keepsData) outdated.add(nodeName);
+      if (!listing.keepsData) outdatedNodes.add(nodeName);
       return listing.entries.map((entry) => ({ ...entry, nodeName }));
     } catch (error) {
       if (error instanceof StatusError && error.code === 403) throw error;
       // A node that runs an older Wherry release has no trash.
       if (error instanceof StatusError && error.code === 501) {
         retentionMs.set(nodeName, 0);
-        outdated.add(nodeName);
+        outdatedNodes.add(nodeName);
       } else unreachable.set(nodeName, describeError(error));
       return [];
     }
@@ -92,7 +92,7 @@ export async function listDeletions(
       ? listedEntries.filter(({ nodeName }) => nodeName === holder)
       : undefined;
     const evidence = { isEmpty: entry.isEmpty, holder: holderStateOf(entry, holderEntries) };
-    return { ...entry, keptBecause: outdated.has(entry.nodeName) ? undefined : whyKeepEntry(entry, evidence) };
+    return { ...entry, keptBecause: outdatedNodes.has(entry.nodeName) ? undefined : whyKeepEntry(entry, evidence) };
   });
   const byKey = Map.groupBy(
     entries.toSorted((a, b) => Number(isSecondaryCopy(a)) - Number(isSecondaryCopy(b))),
@@ -102,7 +102,7 @@ export async function listDeletions(
   const entryFields = (ownEntries: readonly NodeEntry[]) => ({
     entries: ownEntries,
     keptBecause: ownEntries.find(({ keptBecause }) => keptBecause)?.keptBecause,
-    group: ownEntries.map((entry) => displacementOf(entry).group).find((group) => group !== undefined),
+    group: ownEntries.map((entry) => replacementInfoOf(entry).group).find((group) => group !== undefined),
   });
   const deletionsWithObjects = summaries.map((kept): Deletion => {
     const { id, kind, namespace, name, deletedAtMs, claims } = kept;
@@ -126,7 +126,7 @@ export async function listDeletions(
     return [{ id: entry.id, ...subjectOf(entry), reason, ...times, kept: undefined, ...entryFields(dataOnlyEntries) }];
   });
   const deletions = [...deletionsWithObjects, ...dataOnlyDeletions].sort((a, b) => b.deletedAtMs - a.deletedAtMs);
-  return { deletions: deletions.map(ungroupIfRepeated), retentionMs, outdated, unreachable };
+  return { deletions: deletions.map(ungroupIfRepeated), retentionMs, outdatedNodes, unreachable };
 }
 
 /**

@@ -29,7 +29,7 @@ export class Expiry {
   }
 
   /** Forgets every item that is not in `ids`. */
-  retain(ids: readonly string[]): void {
+  retainOnly(ids: readonly string[]): void {
     for (const id of this.#firstSeen.keys()) if (!ids.includes(id)) this.#firstSeen.delete(id);
   }
 }

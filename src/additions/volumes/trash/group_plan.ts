@@ -65,8 +65,12 @@ export function pairWithCurrentClaims(
       }),
   );
   return deletedClaims.map((deleted, index) => {
-    const current = exactMatches[index] ?? successors.get(deleted);
-    return { ...deleted, current, currentVolume: current && volumes.find((volume) => isBoundTo(current, volume)) };
+    const currentClaim = exactMatches[index] ?? successors.get(deleted);
+    return {
+      ...deleted,
+      currentClaim,
+      currentVolume: currentClaim && volumes.find((volume) => isBoundTo(currentClaim, volume)),
+    };
   });
 }
 
@@ -100,15 +104,15 @@ export interface Companion {
 
 export interface GroupPlan {
   /** The claims that were deleted together with the requested data, and must be restored with it. */
-  readonly along: readonly Companion[];
+  readonly companions: readonly Companion[];
   /** Other claims in the trash that a pod needs, and will wait for. */
-  readonly awaited: readonly Companion[];
+  readonly awaitedClaims: readonly Companion[];
   /** The existing volumes and paths that would be kept, although their data is from a different time. */
-  readonly mixed: readonly Item[];
+  readonly mismatchedItems: readonly Item[];
   /** The claims that a deleted workload used with the requested data, and whose matching data no longer exists. */
-  readonly lost: readonly string[];
+  readonly lostClaimNames: readonly string[];
   /** The claims that were deleted at the same time, when it is unknown whether the same pods used them. */
-  readonly unrelated: readonly string[];
+  readonly possiblyRelatedNames: readonly string[];
 }
 
 interface TrashedVolume extends Companion {
@@ -127,7 +131,7 @@ export function planGroup(
   const workloads = workloadsOf({ ...input, claims: [...(input.claims ?? []), ...states.map(({ claim }) => claim)] });
   const isBeingRestored = ({ path, claim, volume }: Item) =>
     (volume === undefined && paths.includes(path ?? "")) ||
-    states.some((state) => (claim && claim === state.current) || (volume && hasDataOf(volume, state)));
+    states.some((state) => (claim && claim === state.currentClaim) || (volume && hasDataOf(volume, state)));
   const trashed = deletions
     .filter(({ kind }) => kind !== "path")
     .flatMap((deletion) =>
@@ -143,11 +147,11 @@ export function planGroup(
       (item) => isGroupMember(item) && !isBeingRestored(item) && used.some(({ group }) => group === item.group),
     );
   };
-  const along = new Set<TrashedVolume>();
-  const awaited = new Set<TrashedVolume>();
-  const lost = new Set<string>();
-  const unrelated = new Set<string>();
-  const mixed = new Set(
+  const companions = new Set<TrashedVolume>();
+  const awaitedClaims = new Set<TrashedVolume>();
+  const lostClaimNames = new Set<string>();
+  const possiblyRelatedNames = new Set<string>();
+  const mismatchedItems = new Set(
     membersUsedBy(items.filter((item) => !item.volume && isBeingRestored(item)).flatMap((item) => item.workloads)),
   );
 
@@ -181,45 +185,46 @@ export function planGroup(
           (itemImage ? isSamePath(imageRecordOf(each.volume), itemImage) : each.name === item.claim?.metadata.name) &&
           isOfSameInstant(each, volume),
       );
-      if (companion !== undefined) along.add(companion);
-      else if (successor !== undefined || (volume !== undefined && isFromAnotherTime(volume, state))) mixed.add(item);
+      if (companion !== undefined) companions.add(companion);
+      else if (successor !== undefined || (volume !== undefined && isFromAnotherTime(volume, state)))
+        mismatchedItems.add(item);
     }
     const recordedCompanionNames = consumers.length === 0 ? oldVolume && usedWithOf(oldVolume) : undefined;
     for (const name of recordedCompanionNames ?? []) {
       if (states.some((each) => each.claim.metadata.name === name)) continue;
       const item = items.find((each) => each.claim?.metadata.name === name);
       const companion = trashedByDistance.find((each) => each.name === name && isOfSameInstant(each, item?.volume));
-      if (companion !== undefined) along.add(companion);
-      else if (item?.volume === undefined) lost.add(name);
+      if (companion !== undefined) companions.add(companion);
+      else if (item?.volume === undefined) lostClaimNames.add(name);
       else if (!isBeingRestored(item) && (successor !== undefined || isFromAnotherTime(item.volume, state)))
-        mixed.add(item);
+        mismatchedItems.add(item);
     }
     for (const each of trashedByDistance) {
       const trashedImage = imageRecordOf(each.volume);
       if (!isOfSameInstant(each, undefined) || input.claims?.some(({ metadata }) => metadata.name === each.name))
         continue;
       if (consumers.length === 0 && recordedCompanionNames === undefined && distance(each) <= sameDeletionWindowMs)
-        unrelated.add(each.name);
+        possiblyRelatedNames.add(each.name);
       if (trashedImage === undefined) {
         const isUsed = consumers.some(({ claims }) => claims.includes(each.name));
-        if (!isUsed || [...along, ...awaited].some(({ name }) => name === each.name)) continue;
+        if (!isUsed || [...companions, ...awaitedClaims].some(({ name }) => name === each.name)) continue;
         // Also restore a claim from a volumeClaimTemplate, because the StatefulSet would otherwise create an empty one.
-        (isFromTemplate(each.name, input) ? along : awaited).add(each);
+        (isFromTemplate(each.name, input) ? companions : awaitedClaims).add(each);
         continue;
       }
       // Also restore an image volume, because the node would otherwise create an empty one.
-      const pathHasVolume = [...items, ...along, ...states.map((deleted) => ({ volume: deleted.oldVolume }))].some(
+      const pathHasVolume = [...items, ...companions, ...states.map((deleted) => ({ volume: deleted.oldVolume }))].some(
         ({ volume }) => isSamePath(imageRecordOf(volume), trashedImage),
       );
-      if (!pathHasVolume && consumers.some(({ service }) => isSameService(service, trashedImage))) along.add(each);
+      if (!pathHasVolume && consumers.some(({ service }) => isSameService(service, trashedImage))) companions.add(each);
     }
   }
   return {
-    along: [...along],
-    awaited: [...awaited],
-    mixed: [...mixed],
-    lost: [...lost],
-    unrelated: [...unrelated].sort(),
+    companions: [...companions],
+    awaitedClaims: [...awaitedClaims],
+    mismatchedItems: [...mismatchedItems],
+    lostClaimNames: [...lostClaimNames],
+    possiblyRelatedNames: [...possiblyRelatedNames].sort(),
   };
 }
 

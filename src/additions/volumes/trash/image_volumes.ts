@@ -24,7 +24,7 @@ export function imageVolumeTrash({ trash, docker, disk, directories }: Options) 
   trash.registerStorage(dockerStorage, {
     remove: (path) => directories.remove(path),
     prepareRecovery: ({ originalPath }) => disk.makeDirectory(parentOf(originalPath)),
-    async recovered({ volume }) {
+    async afterRecovery({ volume }) {
       // Docker adopts the data that it finds in a new volume's directory.
       const record = imageVolumeOf(volume);
       if (record !== undefined) await docker.ensure(record.dockerVolume);

@@ -8,7 +8,7 @@ import { backupStatusOf } from "../../wherry_api/storage/volume_backup.ts";
 import { replacedOf } from "./marks.ts";
 import { poolStorage, type TrashEntry } from "./trash.ts";
 
-export interface Evidence {
+export interface EntryState {
   readonly isEmpty?: boolean | undefined;
   /** The state of the volume's holder. Set only for a copy on a node other than the holder (see `isSecondaryCopy`). */
   readonly holder?: HolderState | undefined;
@@ -48,10 +48,10 @@ export function mayShareDeletion(a: TrashEntry, b: TrashEntry): boolean {
  * Returns the holder's state for a secondary entry. The second argument lists the holder's trash, and is undefined if
  * the holder is unreachable.
  */
-export function holderStateOf(part: TrashEntry, holderTrash: readonly TrashEntry[] | undefined): HolderState {
+export function holderStateOf(secondaryCopy: TrashEntry, holderTrash: readonly TrashEntry[] | undefined): HolderState {
   if (holderTrash === undefined) return "lost";
   const isPrimaryData = (each: TrashEntry) =>
-    !isSecondaryCopy(each) && dataKeyOf(each) === dataKeyOf(part) && mayShareDeletion(each, part);
+    !isSecondaryCopy(each) && dataKeyOf(each) === dataKeyOf(secondaryCopy) && mayShareDeletion(each, secondaryCopy);
   return holderTrash.some(isPrimaryData) ? "has the data" : "responds";
 }
 
@@ -59,40 +59,44 @@ export function holderStateOf(part: TrashEntry, holderTrash: readonly TrashEntry
  * Returns what replaced the entry's data, and the ID of the operation that did so. An undelete replaces a volume by
  * deleting its claim, so in that case both are read from the volume's annotation.
  */
-export function displacementOf(entry: TrashEntry): Pick<TrashEntry, "replacement" | "group"> {
+export function replacementInfoOf(entry: TrashEntry): Pick<TrashEntry, "replacement" | "group"> {
   return (entry.reason === "deleted" || isSecondaryCopy(entry) ? replacedOf(entry.volume) : undefined) ?? entry;
 }
 
-function plannedDeletionOf(entry: TrashEntry, { isEmpty, holder }: Evidence): PlannedDeletion {
+function plannedDeletionOf(entry: TrashEntry, { isEmpty, holder }: EntryState): PlannedDeletion {
   const target = { timeMs: entry.trashedAtMs, isGood: true };
-  const replacedBy = (timeMs: number, descends: boolean) => ({
+  const replacedBy = (timeMs: number, isDerivedFromTarget: boolean) => ({
     target,
-    remaining: [],
-    replacement: { timeMs, isGood: true, descends },
+    remainingCopies: [],
+    replacement: { timeMs, isGood: true, isDerivedFromTarget },
   });
   // Nothing is lost if the directory is empty, or if it is the source of a move, whose copy was verified.
   if (isEmpty === true || entry.reason === "moved") return replacedBy(target.timeMs, true);
-  const { replacement } = displacementOf(entry);
+  const { replacement } = replacementInfoOf(entry);
   if (replacement !== undefined) return replacedBy(replacement.timeMs, false);
   // This includes restores by older Wherry releases, which did not record the replacement.
   if (entry.pool?.hasKeptData || (entry.reason !== "deleted" && !isSecondaryCopy(entry)))
     return replacedBy(target.timeMs, false);
-  if (!isSecondaryCopy(entry)) return { target, remaining: [], isReleased: true };
+  if (!isSecondaryCopy(entry)) return { target, remainingCopies: [], isReleased: true };
   const isOnlyCopy = entry.pool?.snapshot === undefined;
-  return { target, remaining: holder === "has the data" && isOnlyCopy ? [target] : [], isReleased: holder !== "lost" };
+  return {
+    target,
+    remainingCopies: holder === "has the data" && isOnlyCopy ? [target] : [],
+    isReleased: holder !== "lost",
+  };
 }
 
 /** Returns the reason why the entry is protected from expiry and from purging under disk pressure, if there is one. */
-export function whyKeepEntry(entry: TrashEntry, evidence: Evidence): KeepReason | undefined {
-  return whyKeep(plannedDeletionOf(entry, evidence));
+export function whyKeepEntry(entry: TrashEntry, entryState: EntryState): KeepReason | undefined {
+  return whyKeep(plannedDeletionOf(entry, entryState));
 }
 
 /**
  * Ranks an entry for purging under disk pressure, lowest first: 0 if there is another good copy, 1 if there is an older
  * backup, and 2 if there is nothing else. Returns undefined if the entry must be kept.
  */
-export function purgeRank(entry: TrashEntry, evidence: Evidence): number | undefined {
-  const deletion = plannedDeletionOf(entry, evidence);
+export function purgeRank(entry: TrashEntry, entryState: EntryState): number | undefined {
+  const deletion = plannedDeletionOf(entry, entryState);
   if (whyKeep(deletion) !== undefined) return undefined;
   if (whyKeep({ ...deletion, isReleased: false }) === undefined) return 0;
   return backupStatusOf(entry.volume)?.lastGood === undefined ? 2 : 1;

@@ -143,12 +143,12 @@ test("under disk pressure, purges redundant data first and never purges replaced
     await put("legacy", { reason: "restored" });
     await put("deleted", { reason: "deleted" });
     await put("moved", { reason: "moved" });
-    await complete(trash.purgeOldest(base));
+    await complete(trash.purgeLeastValuable(base));
     expect(await names(trash)).toEqual(["restored", "legacy", "deleted"]);
     await put("empty", { reason: "replaced", replacement: { timeMs: 0 } }, true);
     await clock.advance(2 * hourMs);
     diskStats.stats = { ...diskStats.stats, availableBytes: 0 };
     await clock.advance(3 * 60_000);
-    expect(await complete(trash.purgeOldest(base))).toBe(false);
+    expect(await complete(trash.purgeLeastValuable(base))).toBe(false);
     expect(await names(trash)).toEqual(["restored", "legacy"]);
   }));

@@ -21,11 +21,11 @@ import { parentOf } from "../paths.ts";
 import { Expiry } from "./expiry.ts";
 import {
   dataKeyOf,
-  displacementOf,
-  type Evidence,
+  type EntryState,
   holderStateOf,
   isSecondaryCopy,
   purgeRank,
+  replacementInfoOf,
   whyKeepEntry,
 } from "./keep.ts";
 import { dockerStorage, poolStorage, type Trash, TrashEntry, type TrashItem, type TrashStorage } from "./trash.ts";
@@ -92,8 +92,8 @@ export class NodeTrash implements Trash {
   }
 
   /** The directory to measure for an entry's size. */
-  contentsOf({ path, storage }: TrashEntry): string {
-    return this.#storages.get(storage ?? "")?.contentsOf?.(path) ?? path;
+  contentsPathOf({ path, storage }: TrashEntry): string {
+    return this.#storages.get(storage ?? "")?.contentsPathOf?.(path) ?? path;
   }
 
   async put(item: TrashItem): Promise<TrashEntry | undefined> {
@@ -129,7 +129,7 @@ export class NodeTrash implements Trash {
       trashedAtMs: clock.now(),
       volume: { ...volume, metadata },
     };
-    const mayDelete = async () => whyKeepEntry(entry, await this.#evidenceOf({ ...entry, path })) === undefined;
+    const mayDelete = async () => whyKeepEntry(entry, await this.#stateOf({ ...entry, path })) === undefined;
     if (retentionMs === 0 && (await mayDelete())) {
       await this.#storageOf(entry.storage).remove(path);
       return undefined;
@@ -146,7 +146,7 @@ export class NodeTrash implements Trash {
       if (await this.#exists(path)) await disk.remove(recordPathOf(entry)).catch(() => undefined);
       if (codeOf(error) !== "ENOSPC" || entry.reason !== "deleted") throw error;
       // Users delete volumes to free a full disk, so the deletion must succeed even without space for a trash record.
-      if (await this.purgeOldest(baseDirectory)) return this.#put(item, baseDirectory);
+      if (await this.purgeLeastValuable(baseDirectory)) return this.#put(item, baseDirectory);
       if (!(await mayDelete())) throw error;
       log.warn("deleting a volume permanently because its disk is too full to move it to the trash", { path });
       await this.#storageOf(entry.storage).remove(path);
@@ -169,7 +169,7 @@ export class NodeTrash implements Trash {
     );
   }
 
-  async #evidenceOf(entry: TrashEntry): Promise<Evidence> {
+  async #stateOf(entry: TrashEntry): Promise<EntryState> {
     const holder = isSecondaryCopy(entry) ? replicaRecordOf(entry.volume)?.holder : undefined;
     if (holder === undefined) return { isEmpty: await this.isEmpty(entry) };
     return { holder: holderStateOf(entry, await this.#options.listOnNode?.(holder).catch(() => undefined)) };
@@ -196,7 +196,7 @@ export class NodeTrash implements Trash {
       const storage = this.#storageOf(entry.storage);
       if (isInTrash) await storage.prepareRecovery?.(entry);
       if (isInTrash) await this.#options.directories.move(entry.path, path);
-      await storage.recovered?.(entry);
+      await storage.afterRecovery?.(entry);
       await this.#options.disk.remove(recordPathOf(entry));
     });
   }
@@ -221,7 +221,7 @@ export class NodeTrash implements Trash {
    * Adds the trash directory that would receive this volume's data to the index, if the directory exists. It can be
    * missing from the index, because an uninstall removes the index but keeps the trash directories.
    */
-  async locate(volume: TrashEntry["volume"]): Promise<void> {
+  async indexTrashOf(volume: TrashEntry["volume"]): Promise<void> {
     for (const base of await this.#baseDirectoriesFor(volume))
       if (await this.#options.disk.exists(`${base}/${trashDirectoryName}`)) await this.#addToIndex(base);
   }
@@ -240,7 +240,7 @@ export class NodeTrash implements Trash {
   async markRestored(claimUid: string): Promise<void> {
     for (const entry of await this.list()) {
       if (entry.reason !== "deleted" || dataKeyOf(entry) !== claimUid) continue;
-      const { replacement, group } = displacementOf(entry);
+      const { replacement, group } = replacementInfoOf(entry);
       const marked: TrashEntry = { ...entry, reason: "restored", replacement, group };
       await this.#mutex.run(entry.id, async () => {
         if (await this.#exists(entry.path))
@@ -255,7 +255,7 @@ export class NodeTrash implements Trash {
     if (entry !== undefined) await this.#purge(entry, "requested");
   }
 
-  async purgeOldest(directory: string): Promise<boolean> {
+  async purgeLeastValuable(directory: string): Promise<boolean> {
     const [first] = await this.#purgeCandidates(
       (await this.list()).filter(({ path }) => path.startsWith(`${directory}/`)),
     );
@@ -267,7 +267,7 @@ export class NodeTrash implements Trash {
    * Purges entries, the least valuable first, while their file system has less free space than the threshold. It never
    * throws.
    */
-  async relieve(threshold: Threshold): Promise<void> {
+  async reclaimDiskSpace(threshold: Threshold): Promise<void> {
     if (conditionOf(threshold.signal) !== "DiskPressure") return;
     await this.#logFailure(async () => {
       const lowOnSpace: TrashEntry[] = [];
@@ -282,7 +282,7 @@ export class NodeTrash implements Trash {
   /** The entries that may be purged early, in the order in which to purge them. */
   async #purgeCandidates(entries: readonly TrashEntry[]) {
     const ranked = entries.map(async (entry) => {
-      const rank = purgeRank(entry, await this.#evidenceOf(entry));
+      const rank = purgeRank(entry, await this.#stateOf(entry));
       const purge = async () => {
         if (await this.#purge(entry, "disk pressure")) this.#options.onPurgedEarly?.(entry, rank === 0);
       };
@@ -309,18 +309,18 @@ export class NodeTrash implements Trash {
       await this.#logFailure(async () => {
         const records = await this.#records();
         isEmpty = records.length === 0;
-        this.#expiry.retain(records.map(({ id }) => id));
+        this.#expiry.retainOnly(records.map(({ id }) => id));
         let isLowOnSpace = false;
         for (const entry of records) {
           if (signal.aborted) return;
           const isExpired = this.#expiry.isExpired(entry.id, entry.trashedAtMs);
           if (!(await this.#exists(entry.path))) await this.#logFailure(() => this.#purge(entry, "leftover"));
-          else if (isExpired && whyKeepEntry(entry, await this.#evidenceOf(entry)) === undefined)
+          else if (isExpired && whyKeepEntry(entry, await this.#stateOf(entry)) === undefined)
             await this.#logFailure(() => this.#purge(entry, "expired"));
           else isLowOnSpace ||= await this.#isLowOnSpace(entry, thresholds);
         }
         // Wait for a second check before purging, so that the kubelet can first free space by removing unused images.
-        if (isLowOnSpace && wasLowOnSpace) for (const threshold of thresholds) await this.relieve(threshold);
+        if (isLowOnSpace && wasLowOnSpace) for (const threshold of thresholds) await this.reclaimDiskSpace(threshold);
         wasLowOnSpace = isLowOnSpace;
       });
       // Poll an empty trash rarely, but do poll, so that a trash on a disk that was mounted late is found.

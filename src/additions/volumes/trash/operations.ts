@@ -104,11 +104,11 @@ export function serveTrash(
     const entries = await trash.list();
     const usedBytes =
       sizes && entries.length > 0
-        ? await diskStats.usedBytes(entries.map((entry) => trash.contentsOf(entry)))
+        ? await diskStats.usedBytes(entries.map((entry) => trash.contentsPathOf(entry)))
         : undefined;
     const entriesWithStats = entries.map(async (entry) => ({
       ...entry,
-      bytes: usedBytes?.get(trash.contentsOf(entry)),
+      bytes: usedBytes?.get(trash.contentsPathOf(entry)),
       disk: sizes ? await diskStats.fileSystem(parentOf(entry.path)) : undefined,
       isEmpty: await trash.isEmpty(entry),
     }));
@@ -116,7 +116,7 @@ export function serveTrash(
   });
   handlers.handle(recoverFromTrash, ({ id, path }) => trash.recover(id, path).then(() => ({})));
   handlers.handle(purgeFromTrash, ({ id }) => trash.purge(id).then(() => ({})));
-  handlers.handle(locateTrash, ({ volume }) => trash.locate(volume).then(() => ({})));
+  handlers.handle(locateTrash, ({ volume }) => trash.indexTrashOf(volume).then(() => ({})));
   handlers.handle(markRestoredInTrash, ({ claimUid }) => trash.markRestored(claimUid).then(() => ({})));
   handlers.handle(swapWithTrash, async ({ id, volumeName, ...replacementFields }) => {
     const volume = await client.get(persistentVolumeKind, { name: volumeName });

@@ -100,13 +100,13 @@ export interface TrashStorage {
   /** Deletes the data, and resolves when its space is free. It is not an error if the data is absent. */
   remove(path: string): Promise<void>;
   /** The directory whose size is the entry's size (default: `path`). It must not contain other subvolumes. */
-  contentsOf?(path: string): string;
+  contentsPathOf?(path: string): string;
   /** Mounts the storage if it exists, and returns the directory that contains its trash. */
   openRoot?(): Promise<string>;
   /** Called before the data is moved back. */
   prepareRecovery?(entry: TrashEntry): Promise<void>;
   /** Called after the data was moved back to `entry.originalPath`. */
-  recovered?(entry: TrashEntry): Promise<void>;
+  afterRecovery?(entry: TrashEntry): Promise<void>;
 }
 
 export interface Trash {
@@ -126,7 +126,7 @@ export interface Trash {
    */
   markRestored(claimUid: string): Promise<void>;
   /** Permanently deletes the least valuable entry below `directory`. Returns false if all entries must be kept. */
-  purgeOldest(directory: string): Promise<boolean>;
+  purgeLeastValuable(directory: string): Promise<boolean>;
   /**
    * Registers a kind of storage. Call this at startup. Entries of a storage that is not registered are never purged.
    */

@@ -21,7 +21,6 @@ import { releasePathHold } from "../restore/paths/path_hold.ts";
 import { stagePath } from "../restore/paths/restore_path.ts";
 import { describeHostAndPortConflicts, describeUserConflict } from "../restore/present_owners.ts";
 import { inventoryInputOf } from "../restore/saved_inventory.ts";
-import { markUndeletedTogether, reportIfUndeletedTogether } from "./brought_along.ts";
 import { createObjects } from "./create_objects.ts";
 import { undeleteCommand } from "./deletions.ts";
 import { packContents, removeKeptRecord, saveKeptRecord } from "./kept_objects.ts";
@@ -39,6 +38,7 @@ import {
   volumeNameOf,
 } from "./undelete_steps.ts";
 import { isClaim, type KeptObject, metadataOf, objectsToCreate } from "./undeleted_objects.ts";
+import { markUndeletedTogether, reportIfUndeletedTogether } from "./undeleted_together.ts";
 
 export type { UndeleteRequest };
 
@@ -63,8 +63,8 @@ export async function undelete(context: UndeleteContext, request: UndeleteReques
   if (request.kind === "namespace" && !request.allowSecondWriter) await checkOnlyWriter(context, sources[0]);
   const claimsWithData = claims.filter((each) => "volume" in each.plan);
   for (const each of claimsWithData) if (each.plan.action === "swap") await checkStoppable(client, volumeNameOf(each));
-  for (const { deletion, wanted } of sources.slice(1)) {
-    const name = wanted[0]?.claim.metadata.name ?? deletion.name;
+  for (const { deletion, deletedClaims } of sources.slice(1)) {
+    const name = deletedClaims[0]?.claim.metadata.name ?? deletion.name;
     await context.warn(`${name} comes back too, because the same pods use it`);
   }
   for (const warning of warnings) await context.warn(`warning: ${warning}`);
@@ -108,7 +108,7 @@ async function hasPendingClaim({ client }: UndeleteContext, claims: readonly Pla
 async function checkOnlyWriter({ client }: UndeleteContext, { deletion, objects }: Source): Promise<void> {
   const problem = await secondWriterProblem(client, {
     namespace: deletion.namespace,
-    saved: inventoryInputOf(objects),
+    savedObjects: inventoryInputOf(objects),
     // The trash has no record of other namespaces, so assume that the data was already shared if the other workload
     // predates the deletion.
     wasSharing({ workload: { namespace, name, pod } }, live) {
@@ -142,11 +142,11 @@ async function executePlan(context: UndeleteContext, plan: UndeletePlan, request
     allowSecondWriter && " --allow-second-writer",
     allowNewUsers && " --allow-new-users",
   ].filter(Boolean);
-  const finish = undeleteCommand({ ...deletion, kind: request.kind, name: request.name }) + flags.join("");
+  const finishCommand = undeleteCommand({ ...deletion, kind: request.kind, name: request.name }) + flags.join("");
   const holdFor = ({ key, claim, plan, deletion: { id } }: PlannedClaim): HoldRequest => ({
     operation: undeleteOperation,
     reason: "its data is coming back from the trash",
-    finish,
+    finish: finishCommand,
     data: {
       requested: deletion.id,
       deletion: id,
@@ -155,13 +155,16 @@ async function executePlan(context: UndeleteContext, plan: UndeletePlan, request
     },
   });
   const group = `undelete-${sources.map((source) => source.deletion.id).sort()[0]}`;
-  const along = sources.length > 1 || claims.length > 1 ? request.name : undefined;
+  const requestedName = sources.length > 1 || claims.length > 1 ? request.name : undefined;
   const replacedAnnotationFor = (source: Pick<Source, "deletion">): Replaced => ({
     group,
-    replacement: { timeMs: source.deletion.deletedAtMs, along: request.kind === "namespace" ? undefined : along },
+    replacement: {
+      timeMs: source.deletion.deletedAtMs,
+      along: request.kind === "namespace" ? undefined : requestedName,
+    },
   });
   const report = (line: string) => void context.warn(line);
-  const paths = await stagePaths(context, sources, finish, replacedAnnotationFor);
+  const paths = await stagePaths(context, sources, finishCommand, replacedAnnotationFor);
   // If existing data is replaced, hold all volumes, so that no pod starts on a mix of replaced and unreplaced data.
   const mustHold = claimsWithData.length + paths.length > 1 && swaps.length + conflicts.length + paths.length > 0;
   if (mustHold) await useFormat(context.client, "volume-holds");
@@ -172,11 +175,11 @@ async function executePlan(context: UndeleteContext, plan: UndeletePlan, request
     request: holdFor(each),
   }));
   await takeGroupHold(context, swapHolds);
-  for (const { staged } of paths) await staged?.hold();
+  for (const { staged } of paths) await staged?.takeHold();
   // Restore volumes first and workloads last, so that no claim is ever provisioned with an empty volume.
   for (const each of claimsWithData) await restoreVolume(context, each, mustHold ? holdFor(each) : undefined);
   if (swapHolds.length > 0) await stopGroupPods(context, swapHolds, { report });
-  for (const { staged } of paths) await staged?.stop();
+  for (const { staged } of paths) await staged?.stopPods();
   await removeCurrentClaims(context, conflicts, replacedAnnotationFor);
   for (const each of swaps) await swapData(context, each, replacedAnnotationFor(each));
   for (const { staged, nodeName, id, path } of paths) {
@@ -206,7 +209,7 @@ async function executePlan(context: UndeleteContext, plan: UndeletePlan, request
 async function stagePaths(
   context: UndeleteContext,
   sources: readonly Source[],
-  finish: string,
+  finishCommand: string,
   replacedAnnotationFor: (source: Source) => Replaced,
 ) {
   const paths = sources.filter(({ deletion }) => deletion.kind === "path");
@@ -224,7 +227,7 @@ async function stagePaths(
       excludes,
       keep,
       trashId: id,
-      finish,
+      finishCommand,
       ...replacedAnnotationFor(source),
     };
     targets.push({ nodeName, path, id, staged: entry && (await stagePath(context, request, {})) });
@@ -263,12 +266,12 @@ async function waitForPendingDeletion(
  * Saves a record that keeps the deletion listed until the undelete has finished, even after its data has left the
  * trash.
  */
-function saveResumeRecord({ client }: UndeleteContext, { deletion, objects, wanted }: Source): Promise<void> {
+function saveResumeRecord({ client }: UndeleteContext, { deletion, objects, deletedClaims }: Source): Promise<void> {
   const { id, kind, namespace, name, deletedAtMs, expiresAtMs, group, entries } = deletion;
-  const claims = wanted.map(({ claim, key }) => ({ name, uid: key, volumeName: claim.spec.volumeName ?? "" }));
+  const claims = deletedClaims.map(({ claim, key }) => ({ name, uid: key, volumeName: claim.spec.volumeName ?? "" }));
   const times = { deletedAtMs, retentionMs: expiresAtMs - deletedAtMs };
   const summary = { id, kind, namespace, name, ...times, objectCount: objects.length, claims, omitted: [] };
-  const volumes = wanted.map(({ oldVolume }) => ({ ...oldVolume }));
+  const volumes = deletedClaims.map(({ oldVolume }) => ({ ...oldVolume }));
   const packedContents = packContents({ objects: [...objects], volumes });
   return saveKeptRecord(client, { ...summary, group, nodeName: entries[0]?.nodeName }, packedContents).catch(
     (error: unknown) => {

@@ -10,10 +10,10 @@ import type { UndeleteRequest } from "./undelete_context.ts";
 import type { PlannedClaim, UndeletePlan } from "./undelete_plan.ts";
 
 /** Whether a claim with the same identity exists, and is not bound to the volume that is being restored. */
-export const isConflict = ({ current, plan }: PlannedClaim): boolean =>
-  current !== undefined &&
+export const isConflict = ({ currentClaim, plan }: PlannedClaim): boolean =>
+  currentClaim !== undefined &&
   (plan.action === "recover" || plan.action === "rebind") &&
-  current.spec.volumeName !== plan.volume.metadata.name;
+  currentClaim.spec.volumeName !== plan.volume.metadata.name;
 
 /** Describes the data and objects that cannot be restored. */
 export function problemsOf({ claims, sources: [{ deletion, isEntireDeletion }] }: UndeletePlan): string[] {
@@ -37,18 +37,18 @@ export function checkPlan(plan: UndeletePlan, request: UndeleteRequest): string[
         `nothing was undeleted: ${deletion.name} has other data now. To restart its pods on the old data and move its data to the trash, add --replace`,
       );
 
-  // `plan.mixed` lists data that the same pods use, but that is from another point in time. It blocks the undelete,
+  // `plan.mismatchedItems` lists data that the same pods use, but that is from another point in time. It blocks the undelete,
   // except in two cases that only cause a warning:
   // - A host path that backups exclude, such as a media library. It can never be restored with the other data.
   // - A claim that backups exclude, when undoing a restore. That restore did not change the claim.
   const isUndo = plan.sources[0].deletion.reason === "restored";
-  const warningOnlyItems = plan.mixed.filter(
+  const warningOnlyItems = plan.mismatchedItems.filter(
     ({ volume, coverage }) => (!volume || isUndo) && coverage.action === "excluded",
   );
-  const blockingItems = plan.mixed.filter((item) => !warningOnlyItems.includes(item));
+  const blockingItems = plan.mismatchedItems.filter((item) => !warningOnlyItems.includes(item));
   // Missing claims are safe when undeleting a namespace, because its re-created pods wait for them.
   const lostVolumeTitles =
-    request.kind === "namespace" ? [] : plan.lost.map((name) => `volume ${request.namespace}/${name}`);
+    request.kind === "namespace" ? [] : plan.lostClaimNames.map((name) => `volume ${request.namespace}/${name}`);
   const mixedTitles = [
     ...new Set([...blockingItems.map(({ title }) => title), ...lostVolumeTitles, ...mixedWithFallbackCopies(plan)]),
   ];
@@ -62,21 +62,21 @@ export function checkPlan(plan: UndeletePlan, request: UndeleteRequest): string[
       (title) => `the same pods also use ${title}, whose data is from another instant`,
     ),
     ...plan.claims.flatMap(({ claim, plan }) =>
-      plan.action === "recover" && plan.spare !== undefined
-        ? `the claim ${claim.metadata.name} continues from ${describeFallback(plan.spare)}. Any later writes are missing`
+      plan.action === "recover" && plan.fallbackCopy !== undefined
+        ? `the claim ${claim.metadata.name} continues from ${describeFallback(plan.fallbackCopy)}. Any later writes are missing`
         : [],
     ),
-    ...plan.awaited.map(
+    ...plan.awaitedClaims.map(
       ({ deletion, name }) =>
         `the same pods also need the claim ${name}. Bring it back too: ${undeleteCommand({ ...deletion, kind: "pvc", name })}`,
     ),
-    ...(request.kind === "pvc" ? describeUnrelated(plan.unrelated) : []),
+    ...(request.kind === "pvc" ? describePossiblyRelated(plan.possiblyRelatedNames) : []),
   ];
 }
 
 const maxListedNames = 10;
 
-function describeUnrelated(names: readonly string[]): string[] {
+function describePossiblyRelated(names: readonly string[]): string[] {
   if (names.length === 0) return [];
   const list = `${names.slice(0, maxListedNames).join(", ")}${names.length > maxListedNames ? ", ..." : ""}`;
   return [
@@ -88,15 +88,15 @@ function describeUnrelated(names: readonly string[]): string[] {
  * If a claim is restored from an older replica, returns the claims of the same workload whose data is from a different
  * time.
  */
-function mixedWithFallbackCopies({ claims, present, sources }: UndeletePlan): string[] {
+function mixedWithFallbackCopies({ claims, namespaceState, sources }: UndeletePlan): string[] {
   const objects = sources.flatMap((source) => source.objects);
   // Safe cast: the objects came from the API.
   const objectsOfPlural = (plural: string) =>
     objects.filter((each) => each.plural === plural).map(({ object }) => object as never);
   const timeOf = (name: string) => {
     const plan = claims.find(({ claim }) => claim.metadata.name === name)?.plan;
-    if (plan?.action === "recover") return plan.spare?.timeMs ?? "latest";
-    return present.items.some(({ claim }) => claim?.metadata.name === name) ? "latest" : undefined;
+    if (plan?.action === "recover") return plan.fallbackCopy?.timeMs ?? "latest";
+    return namespaceState.items.some(({ claim }) => claim?.metadata.name === name) ? "latest" : undefined;
   };
   if (!claims.some(({ claim }) => typeof timeOf(claim.metadata.name) === "number")) return [];
   const deletedWorkloads = workloadsOf({
@@ -111,7 +111,7 @@ function mixedWithFallbackCopies({ claims, present, sources }: UndeletePlan): st
       claims: objectsOfPlural("persistentvolumeclaims"),
     },
   });
-  return [...present.workloads, ...deletedWorkloads].flatMap(({ namespace, claims: names }) => {
+  return [...namespaceState.workloads, ...deletedWorkloads].flatMap(({ namespace, claims: names }) => {
     const replicaTimeMs = names.map(timeOf).find((time) => typeof time === "number");
     const mismatched =
       replicaTimeMs === undefined ? [] : names.filter((name) => (timeOf(name) ?? replicaTimeMs) !== replicaTimeMs);
@@ -123,18 +123,18 @@ function mixedWithFallbackCopies({ claims, present, sources }: UndeletePlan): st
 function checkReplaceable(
   planned: PlannedClaim,
   { replace }: UndeleteRequest,
-  { trash, present }: UndeletePlan,
+  { trash, namespaceState }: UndeletePlan,
 ): string[] {
-  const { claim, current, currentVolume, plan } = planned;
+  const { claim, currentClaim, currentVolume, plan } = planned;
   const isSwap = plan.action === "swap" && plan.entry !== undefined;
-  if (current === undefined || !("volume" in plan) || !(isSwap || isConflict(planned))) return [];
-  const { name } = current.metadata;
+  if (currentClaim === undefined || !("volume" in plan) || !(isSwap || isConflict(planned))) return [];
+  const { name } = currentClaim.metadata;
   const subject =
     name === claim.metadata.name
       ? `the claim ${name} exists again`
       : `the claim ${name} has taken the place of ${claim.metadata.name}`;
   const undeleteError = (why: string) => new Error(`nothing was undeleted: ${subject}, ${why}`);
-  if (!replace && current.spec.volumeName)
+  if (!replace && currentClaim.spec.volumeName)
     throw undeleteError(
       "with another volume. To restart its pods on the old data and move its data to the trash, add --replace",
     );
@@ -142,12 +142,12 @@ function checkReplaceable(
   if (hold !== undefined && hold.operation !== undeleteOperation)
     throw heldError(currentVolume?.metadata.name ?? "", hold);
   if (isSwap) return [];
-  if (!wouldBind(current, plan.volume))
+  if (!wouldBind(currentClaim, plan.volume))
     throw undeleteError(
       "and requests a size or mode that the old volume does not have. Delete it and its workload first",
     );
-  if (!current.spec.volumeName) return [];
-  const barePodWorkload = present.workloads.find(
+  if (!currentClaim.spec.volumeName) return [];
+  const barePodWorkload = namespaceState.workloads.find(
     ({ pod, claims }) => pod && !pod.metadata.ownerReferences?.length && claims.includes(name),
   );
   if (barePodWorkload !== undefined)
@@ -157,7 +157,7 @@ function checkReplaceable(
   if (currentVolume?.spec.persistentVolumeReclaimPolicy !== "Delete") return [];
   const nodeName = nodeOf(currentVolume) ?? "";
   const retentionMs = trash.retentionMs.get(nodeName);
-  const isOutdated = trash.outdated.has(nodeName);
+  const isOutdated = trash.outdatedNodes.has(nodeName);
   if (retentionMs === undefined || (isOutdated && retentionMs === 0))
     throw undeleteError(
       `and its volume ${currentVolume.metadata.name} might not go to a trash. Set its reclaim policy to Retain, or delete the claim`,

@@ -27,7 +27,7 @@ import {
   pairWithCurrentClaims,
   planGroup,
 } from "./group_plan.ts";
-import { dataKeyOf, displacementOf } from "./keep.ts";
+import { dataKeyOf, replacementInfoOf } from "./keep.ts";
 import { readKeptRecord } from "./kept_objects.ts";
 import { undeleteOperation } from "./marks.ts";
 import { type UndeleteContext, type UndeleteRequest, waitWhile } from "./undelete_context.ts";
@@ -41,16 +41,16 @@ export interface Source {
   readonly isEntireDeletion: boolean;
   readonly objects: readonly KeptObject[];
   /** The claims to restore. */
-  readonly wanted: readonly DeletedClaim[];
+  readonly deletedClaims: readonly DeletedClaim[];
 }
 
-export interface UndeletePlan extends Omit<GroupPlan, "along"> {
+export interface UndeletePlan extends Omit<GroupPlan, "companions"> {
   /** The first source is the one that the user requested. The others are data that the same pods used. */
   readonly sources: readonly [Source, ...Source[]];
   readonly claims: readonly PlannedClaim[];
   readonly trash: TrashContents;
   /** The current state of the namespace. */
-  readonly present: NamespaceState;
+  readonly namespaceState: NamespaceState;
 }
 
 /** Thrown if the trash does not have the requested data. */
@@ -69,41 +69,51 @@ export async function planUndelete(context: UndeleteContext, request: UndeleteRe
   // holds.
   for (const { deletion: id, claim } of undeleteHoldsOf(deletion, initialState.volumes)) {
     const other = deletions.find((each) => each.id === id);
-    const isKnown = sources.some(({ wanted }) =>
-      wanted.some((each) => each.deletion.id === id && each.claim.metadata.name === claim),
+    const isKnown = sources.some(({ deletedClaims }) =>
+      deletedClaims.some((each) => each.deletion.id === id && each.claim.metadata.name === claim),
     );
     if (other !== undefined && !isKnown) sources.push(await readSource(context, other, claim));
   }
-  const planGroupFor = (present: NamespaceState) => {
+  const planGroupFor = (namespaceState: NamespaceState) => {
     const states = pairWithCurrentClaims(
-      sources.flatMap(({ wanted }) => wanted),
-      present,
+      sources.flatMap(({ deletedClaims }) => deletedClaims),
+      namespaceState,
     );
     const paths = sources.flatMap((source) => (source.deletion.kind === "path" ? source.deletion.name : []));
-    return { states, ...planGroup(states, paths, present, deletions) };
+    return { states, ...planGroup(states, paths, namespaceState, deletions) };
   };
-  // Add the other deleted claims that the same pods used (the plan's `along` list), until the group is complete.
+  // Add the other deleted claims that the same pods used (the plan's `companions`), until the group is complete.
   for (
-    let [next] = planGroupFor(initialState.present).along;
+    let [next] = planGroupFor(initialState.namespaceState).companions;
     next !== undefined;
-    [next] = planGroupFor(initialState.present).along
+    [next] = planGroupFor(initialState.namespaceState).companions
   ) {
     const source = await readSource(context, next.deletion, next.name);
-    if (source.wanted.length === 0) break;
+    if (source.deletedClaims.length === 0) break;
     sources.push(source);
   }
 
   let plan: UndeletePlan | undefined;
   await waitWhile(context, async () => {
-    const { trash, volumes, present } = plan === undefined ? initialState : await readState(context, namespace);
-    const { states, awaited, mixed, lost, unrelated } = planGroupFor(present);
-    const planContext = { trash, volumes, nowMs: context.clock.now(), partial: request.partial === true };
+    const { trash, volumes, namespaceState } = plan === undefined ? initialState : await readState(context, namespace);
+    const { states, awaitedClaims, mismatchedItems, lostClaimNames, possiblyRelatedNames } =
+      planGroupFor(namespaceState);
+    const planContext = { trash, volumes, nowMs: context.clock.now(), allowPartial: request.partial === true };
     const claims: PlannedClaim[] = [];
     for (const each of states) {
       const state = { ...each, poolCopies: await findPoolCopies(context, each, trash, volumes) };
       claims.push({ ...state, plan: planData(state, planContext) });
     }
-    plan = { sources, claims, trash, present, awaited, mixed, lost, unrelated };
+    plan = {
+      sources,
+      claims,
+      trash,
+      namespaceState,
+      awaitedClaims,
+      mismatchedItems,
+      lostClaimNames,
+      possiblyRelatedNames,
+    };
     return claims.flatMap(({ claim, plan }) =>
       plan.action === "wait" ? `claim ${claim.metadata.name}: ${plan.why}` : [],
     )[0];
@@ -113,10 +123,10 @@ export async function planUndelete(context: UndeleteContext, request: UndeleteRe
 }
 
 async function readState(context: UndeleteContext, namespace: string) {
-  const present = namespaceStateOf(await readInventoryInput(context.client, namespace));
+  const namespaceState = namespaceStateOf(await readInventoryInput(context.client, namespace));
   // Read the volumes before the trash, so that the data of a volume that is already gone is listed in the trash.
   const { items: volumes } = await context.client.listAll(persistentVolumeKind);
-  return { present, volumes, trash: await listDeletions(context) };
+  return { namespaceState, volumes, trash: await listDeletions(context) };
 }
 
 /**
@@ -164,7 +174,7 @@ function chooseDeletion(
   }
   // Reject a claim that was already undeleted together with another claim, because a second undelete would undo the
   // first.
-  const undeletedWith = first.entries.map((entry) => displacementOf(entry).replacement?.along).find(Boolean);
+  const undeletedWith = first.entries.map((entry) => replacementInfoOf(entry).replacement?.along).find(Boolean);
   if (id === undefined && undeletedWith !== undefined && undeletedWith !== name && first.kind === kind)
     throw new NotInTrashError(
       `${subject} was already undeleted together with ${undeletedWith}, and the trash has only the data that was replaced then. To swap both back: ${undeleteCommand(first)} --replace`,
@@ -189,17 +199,17 @@ async function readSource(
 ): Promise<Source> {
   const { kept, kind } = deletion;
   const isEntireDeletion = kind !== "namespace" || claimName === undefined;
-  if (kind === "path") return { deletion, isEntireDeletion, objects: [], wanted: [] };
+  if (kind === "path") return { deletion, isEntireDeletion, objects: [], deletedClaims: [] };
   if (kept === undefined) {
-    const wanted = volumesIn(deletion).map((entry) => {
+    const deletedClaims = volumesIn(deletion).map((entry) => {
       if (!hasClaim(entry))
         throw new Error(
           `this data is not a claim's entire volume: copy it from ${entry.path} on node ${entry.nodeName}`,
         );
       return { deletion, claim: claimFor(entry), key: dataKeyOf(entry), oldVolume: entry.volume };
     });
-    const objects = wanted.map(({ claim }) => ({ plural: "persistentvolumeclaims", object: { ...claim } }));
-    return { deletion, isEntireDeletion, objects, wanted };
+    const objects = deletedClaims.map(({ claim }) => ({ plural: "persistentvolumeclaims", object: { ...claim } }));
+    return { deletion, isEntireDeletion, objects, deletedClaims };
   }
   const contents = await readKeptRecord(client, kept);
   const objects = contents.objects.filter(
@@ -207,7 +217,7 @@ async function readSource(
   );
   // Safe cast: the volumes came from the API.
   const volumes = contents.volumes as unknown as Volume[];
-  const wanted = claimsIn(objects)
+  const deletedClaims = claimsIn(objects)
     .filter(({ spec }) => spec.volumeName)
     .map((claim) => {
       // For a deletion without saved objects, an older Wherry release recorded the trash entry's ID.
@@ -216,7 +226,7 @@ async function readSource(
       const oldVolume = volumeOfClaim(claim, volumes) ?? entry?.volume;
       return { deletion, claim, key: entry === undefined ? recordedUid : dataKeyOf(entry), oldVolume };
     });
-  return { deletion, isEntireDeletion, objects, wanted };
+  return { deletion, isEntireDeletion, objects, deletedClaims };
 }
 
 /** Finds the replicas on standby nodes that were down during the deletion, and have not moved them to the trash yet. */

@@ -28,13 +28,13 @@ export const volumeNameOf = ({ claim, plan }: PlannedClaim): string =>
  */
 export async function restoreVolume(context: UndeleteContext, planned: PlannedClaim, hold: HoldRequest | undefined) {
   const { client, caller, clock } = context;
-  const { claim, current, plan } = planned;
+  const { claim, currentClaim, plan } = planned;
   if (plan.action !== "recover" && plan.action !== "rebind") return;
   const { name } = plan.volume.metadata;
   if (plan.action === "recover") {
     // Recover the replicas on other nodes before creating the volume. Once the volume exists, the standby node creates
     // a new replica in the same directory.
-    for (const { nodeName, id, path } of plan.parts)
+    for (const { nodeName, id, path } of plan.secondaryCopies)
       await caller.call(nodeName, recoverFromTrash, { id, path }).catch((error: unknown) => {
         const what = `the snapshots of claim ${claim.metadata.name} on node ${nodeName}`;
         return context.warn(`warning: ${what} are still in the trash: ${describeError(error)}`);
@@ -53,7 +53,7 @@ export async function restoreVolume(context: UndeleteContext, planned: PlannedCl
       const existingVolume = isAlreadyExists(error) ? await client.get(persistentVolumeKind, { name }) : undefined;
       if (existingVolume === undefined || originOf(existingVolume)?.keys[0] !== planned.key) throw error;
     });
-  } else if (current === undefined || plan.volume.spec.claimRef?.uid !== current.metadata.uid) {
+  } else if (currentClaim === undefined || plan.volume.spec.claimRef?.uid !== currentClaim.metadata.uid) {
     const { namespace, name: claimName } = claim.metadata;
     const claimRef = { apiVersion: "v1", kind: "PersistentVolumeClaim", namespace, name: claimName, uid: null };
     const metadata = {
@@ -106,37 +106,37 @@ export async function removeCurrentClaims(
       return status.phase === "Available" || status.phase === "Bound" ? undefined : `${metadata.name} is not available`;
     });
   // An unbound claim need not be deleted, because it binds to the reserved volume.
-  const boundConflicts = conflicts.flatMap(({ current, ...conflictFields }) =>
-    current?.spec.volumeName ? [{ ...conflictFields, current }] : [],
+  const boundConflicts = conflicts.flatMap(({ currentClaim, ...conflictFields }) =>
+    currentClaim?.spec.volumeName ? [{ ...conflictFields, currentClaim }] : [],
   );
   for (const conflict of boundConflicts) {
-    const { current, currentVolume } = conflict;
+    const { currentClaim, currentVolume } = conflict;
     if (currentVolume !== undefined)
       await annotateVolume(context, currentVolume.metadata.name, {
         [replacedAnnotation]: JSON.stringify(replacedFor(conflict)),
       });
-    const preconditions = { uid: current.metadata.uid };
-    await undefinedIfNotFound(client.delete(persistentVolumeClaimKind, current.metadata, { preconditions }));
+    const preconditions = { uid: currentClaim.metadata.uid };
+    await undefinedIfNotFound(client.delete(persistentVolumeClaimKind, currentClaim.metadata, { preconditions }));
   }
-  for (const { current, currentVolume } of boundConflicts) {
-    const { name, uid } = current.metadata;
+  for (const { currentClaim, currentVolume } of boundConflicts) {
+    const { name, uid } = currentClaim.metadata;
     await waitOrThrow(context, async () => {
       const pods = currentVolume === undefined ? [] : await podsOfVolume(client, currentVolume);
-      const latest = await undefinedIfNotFound(client.get(persistentVolumeClaimKind, current.metadata));
+      const latest = await undefinedIfNotFound(client.get(persistentVolumeClaimKind, currentClaim.metadata));
       if (latest?.metadata.uid !== uid) return undefined;
       for (const { metadata } of pods)
         if (metadata.deletionTimestamp === undefined) await undefinedIfNotFound(client.delete(podKind, metadata));
       return `the pods that use the claim ${name} are still stopping`;
     });
     await context.print(
-      `persistentvolumeclaims/${name} deleted; the data of its volume ${current.spec.volumeName} is kept`,
+      `persistentvolumeclaims/${name} deleted; the data of its volume ${currentClaim.spec.volumeName} is kept`,
     );
   }
 }
 
 export async function awaitBinding(context: UndeleteContext, planned: PlannedClaim): Promise<void> {
   const { client } = context;
-  const { metadata } = (planned.plan.action === "swap" && planned.current) || planned.claim;
+  const { metadata } = (planned.plan.action === "swap" && planned.currentClaim) || planned.claim;
   const volumeName = volumeNameOf(planned);
   await waitOrThrow(context, async () => {
     const claim = await client.get(persistentVolumeClaimKind, metadata);

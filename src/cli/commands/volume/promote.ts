@@ -51,7 +51,7 @@ function describeSource({ source }: Promotion["members"][number], node: string, 
 }
 
 function describeConsequences(
-  { volume, record, node, members, mixing, holderResponds }: Promotion,
+  { volume, record, node, members, mixingRisk: mixing, holderResponds }: Promotion,
   nowMs: number,
 ): string[] {
   const { holder, armed, state, reason } = record;

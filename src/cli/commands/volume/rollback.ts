@@ -29,10 +29,16 @@ export function define(cli: Cli) {
         );
       }
       const report = (line: string) => void cli.print(line);
-      const { claims, keptAs, notCopied } = await rollBack(cluster, claim, snapshot, { force, allowMixed, report });
+      const { claims, keptAs, replicationProblem } = await rollBack(cluster, claim, snapshot, {
+        force,
+        allowMixed,
+        report,
+      });
       for (const each of claims) await cli.print(`claim "${each}" rolled back to snapshot "${snapshot}"`);
       await cli.print(`The replaced data is kept as snapshot "${keptAs}" until you delete it.`);
-      if (notCopied !== undefined)
-        await cli.warn(`Warning: a failover would undo the rollback until the standby has the result: ${notCopied}`);
+      if (replicationProblem !== undefined)
+        await cli.warn(
+          `Warning: a failover would undo the rollback until the standby has the result: ${replicationProblem}`,
+        );
     });
 }

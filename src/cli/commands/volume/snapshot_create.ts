@@ -12,7 +12,7 @@ export function define(cli: Cli) {
     .action(async (name, snapshot) => {
       const { namespace } = await cli.session();
       const created = await createSnapshot(await volumeCluster(cli), { namespace, name }, snapshot);
-      const { nodeName, along: otherClaims, outsiders: omittedData, isNew } = created;
+      const { nodeName, otherClaims, excludedTitles: omittedData, isNew } = created;
       if (!isNew)
         return cli.print(
           `snapshot "${created.name}" of claim "${name}" was already taken with ${otherClaims.join(", ")}`,

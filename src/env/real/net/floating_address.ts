@@ -51,7 +51,7 @@ export class FloatingAddress {
   }
 
   /** Returns why this host cannot use the address, or undefined if it can. */
-  async problem(): Promise<string | undefined> {
+  async whyCannotAnnounce(): Promise<string | undefined> {
     if (this.#socket === undefined) return describeError(this.#socketError);
     const interfaces = networkInterfaces();
     for (const [name, entries = []] of Object.entries(interfaces))
@@ -73,12 +73,12 @@ export class FloatingAddress {
    * Assigns the address to this host, or renews its lifetime. Call this regularly, because each call is also the
    * guard's heartbeat.
    */
-  async hold(): Promise<void> {
+  async addOrRenew(): Promise<void> {
     this.#guard?.stdin?.write("\n");
     const nowMs = this.#clock.monotonicMs();
     if (nowMs - this.#renewedMs < renewEveryMs) return;
     const networkInterface = this.#interfaceFor(this.#address);
-    if (networkInterface === undefined || this.#socket === undefined) throw new Error(await this.problem());
+    if (networkInterface === undefined || this.#socket === undefined) throw new Error(await this.whyCannotAnnounce());
     const device = deviceFor(networkInterface);
     const cidr = `${this.#address}/32`;
     // Start the guard before adding the address, so that a crash in between cannot leave the address behind.
@@ -144,17 +144,20 @@ export class FloatingAddress {
   }
 
   /**
-   * Returns the ARP results since the last call, and sends new probes. `holder` is the MAC address of another host that
-   * uses the floating address. `anyHost` is whether any other host sent an ARP packet.
+   * Returns the ARP results since the last call, and sends new probes. `holderMac` is the MAC address of another host that
+   * uses the floating address. `sawOtherHost` is whether any other host sent an ARP packet.
    */
-  poll(neighbours: readonly string[]): { readonly holder: string | undefined; readonly anyHost: boolean } {
+  poll(neighbours: readonly string[]): { readonly holderMac: string | undefined; readonly sawOtherHost: boolean } {
     const localMacs = new Set(Object.values(this.#interfaces).flatMap((entries = []) => entries.map(({ mac }) => mac)));
     const received = (this.#socket?.read() ?? []).filter(({ mac }) => !localMacs.has(mac));
     for (const address of [this.#address, ...(neighbours.length === 0 ? [] : [...neighbours, ...defaultGateways()])]) {
       const networkInterface = this.#interfaceFor(address);
       if (networkInterface !== undefined) this.#socket?.probe(networkInterface, address);
     }
-    return { holder: received.findLast(({ address }) => address === this.#address)?.mac, anyHost: received.length > 0 };
+    return {
+      holderMac: received.findLast(({ address }) => address === this.#address)?.mac,
+      sawOtherHost: received.length > 0,
+    };
   }
 
   /**

@@ -120,7 +120,7 @@ export async function backupContents(
   const snapshotByClaim = new Map<string, ChosenSnapshot | undefined>();
   let dataProblem: string | undefined;
   try {
-    const saved = savedClaims.length > 0 ? (await openData(context, source))?.saved(namespace) : undefined;
+    const saved = savedClaims.length > 0 ? (await openData(context, source))?.readNamespace(namespace) : undefined;
     for (const item of saved?.items ?? [])
       if (saved && item.claim) snapshotByClaim.set(item.claim.metadata.name, dataOf(saved, item));
   } catch (error) {
@@ -140,6 +140,6 @@ export async function backupFiles(
   const { volume, path = "" } = request;
   const data = await openData(context, await openBackup(context, request));
   if (data === undefined) throw new BackupError(`${request.backup} has no volume data`);
-  const { entries, omitted } = await data.files(volume, path);
+  const { entries, omitted } = await data.listVolumeFiles(volume, path);
   return { entries: entries.filter((entry) => entry.path !== path), omitted };
 }

@@ -10,7 +10,7 @@ import { isLeftOutFinding, volumeBackupFindings } from "../../../additions/diagn
 import { type Backups, scheduleOf } from "../../../additions/diagnosis/storage/volume_protection.ts";
 import { nodeOfVolume } from "../../../additions/inventory/volume_items.ts";
 import { checkDestination, findLoss } from "../../../additions/volumes/backup/destination_history.ts";
-import { surveyOperation } from "../../../additions/volumes/backup/operations.ts";
+import { preflightOperation } from "../../../additions/volumes/backup/operations.ts";
 import { readBackupObjects } from "../../../additions/volumes/backup/read_protection.ts";
 import {
   findBackupState,
@@ -144,7 +144,7 @@ export async function checkRestic({ client, caller, clock }: BackupContext): Pro
   const nodesWithVolumes = new Set(volumes.items.map(nodeOfVolume));
   const { signal, cancel } = abortAfter(clock, surveyTimeoutMs);
   const surveys = nodes.items.map(async ({ metadata: { name } }) => {
-    const survey = await caller.call(name, surveyOperation, { images: [] }, { signal }).catch(() => undefined);
+    const survey = await caller.call(name, preflightOperation, { images: [] }, { signal }).catch(() => undefined);
     return survey?.resticProblem === undefined ? [] : [{ name, problem: survey.resticProblem }];
   });
   const nodesWithoutRestic = (await Promise.all(surveys).finally(cancel)).flat();

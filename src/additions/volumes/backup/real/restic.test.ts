@@ -22,11 +22,11 @@ import { realRestic } from "./restic.ts";
 
 const program = process.env.WHERRY_TEST_RESTIC ?? "restic";
 const { signal } = new AbortController();
-const restic = realRestic({ program });
+const restic = realRestic({ executable: program });
 const codeOf = (work: Promise<unknown>) => work.then(() => "no error").catch((error: { code: string }) => error.code);
 
 test("a missing restic is reported with the command that installs it", async () => {
-  await expect(realRestic({ program: "/nonexistent/restic" }).version()).rejects.toThrow("apt install restic");
+  await expect(realRestic({ executable: "/nonexistent/restic" }).version()).rejects.toThrow("apt install restic");
 });
 
 describe.skipIf(Bun.which(program) === null)("a repository (needs restic)", () => {

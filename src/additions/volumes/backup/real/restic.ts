@@ -33,19 +33,19 @@ export interface ResticOptions {
   /** restic's cache directory. Without a cache, restic downloads the repository's metadata for each command. */
   readonly cacheDirectory?: string | undefined;
   /** The restic binary (default: "restic", from the PATH). */
-  readonly program?: string | undefined;
+  readonly executable?: string | undefined;
 }
 
 export function realRestic(options: ResticOptions = {}): Restic {
-  const { program = "restic", cacheDirectory } = options;
+  const { executable = "restic", cacheDirectory } = options;
   return {
-    version: () => versionOf(program),
-    open: (repository, signal) => new OpenRepository({ program, cacheDirectory, repository, signal }),
+    version: () => versionOf(executable),
+    open: (repository, signal) => new OpenRepository({ executable, cacheDirectory, repository, signal }),
   };
 }
 
-async function versionOf(program: string): Promise<string> {
-  const { stdout } = await promisify(execFile)(program, ["version"], { timeout: 60_000 }).catch((error: unknown) => {
+async function versionOf(executable: string): Promise<string> {
+  const { stdout } = await promisify(execFile)(executable, ["version"], { timeout: 60_000 }).catch((error: unknown) => {
     const isMissing = error instanceof Error && "code" in error && error.code === "ENOENT";
     if (!isMissing) throw new ResticError("Failed", `restic version failed: ${String(error)}`);
     throw new ResticError("NotInstalled", "restic is not installed: install it (apt install restic)");
@@ -96,7 +96,7 @@ function parseLine(line: string): unknown {
   }
 }
 
-type RepositoryContext = Pick<ResticCommand, "program" | "cacheDirectory" | "repository" | "signal">;
+type RepositoryContext = Pick<ResticCommand, "executable" | "cacheDirectory" | "repository" | "signal">;
 type Invocation = Partial<Pick<ResticCommand, "cwd" | "input" | "signal" | "onIncomplete">>;
 
 interface SparseFileInfo {
@@ -105,16 +105,19 @@ interface SparseFileInfo {
    * The sparse files that must be restored by streaming `restic dump`. Undefined if this restic version supports
    * `--sparse`.
    */
-  readonly streamed: readonly StreamedFile[] | undefined;
+  readonly streamedFiles: readonly StreamedFile[] | undefined;
 }
 
-/** Returns the flags that restore `wanted` (or everything, if it is undefined), except the paths in `skipped`. */
-function restoreFilter(wanted: string | undefined, skipped: readonly string[]): string[] {
-  if (wanted === undefined) return skipped.map((path) => `--exclude=${escapePattern(path)}`);
-  if (!skipped.includes(wanted))
-    return [`--include=${escapePattern(wanted)}`, ...skipped.map((path) => `--include=!${escapePattern(path)}`)];
-  // `wanted` itself is skipped, so restore only its parent directories, to get their owners and modes.
-  return [`--include=${escapePattern(dirname(wanted))}`, `--include=!${escapePattern(dirname(wanted))}/*`];
+/** Returns the flags that restore `requestedPath` (or everything, if it is undefined), except the paths in `skipped`. */
+function restoreFilter(requestedPath: string | undefined, skipped: readonly string[]): string[] {
+  if (requestedPath === undefined) return skipped.map((path) => `--exclude=${escapePattern(path)}`);
+  if (!skipped.includes(requestedPath))
+    return [`--include=${escapePattern(requestedPath)}`, ...skipped.map((path) => `--include=!${escapePattern(path)}`)];
+  // `requestedPath` itself is skipped, so restore only its parent directories, to get their owners and modes.
+  return [
+    `--include=${escapePattern(dirname(requestedPath))}`,
+    `--include=!${escapePattern(dirname(requestedPath))}/*`,
+  ];
 }
 
 class OpenRepository implements ResticRepository {
@@ -145,12 +148,12 @@ class OpenRepository implements ResticRepository {
   async restore(snapshot: Snapshot, target: string, { path, onProgress }: RestoreOptions = {}): Promise<void> {
     // Check that the path exists, because restic succeeds even if its filter matches nothing.
     if (path !== undefined) await this.ls(snapshot, path);
-    const wanted = path === undefined ? undefined : pathIn(snapshot, path);
-    const isWanted = (each: string) => wanted === undefined || `${each}/`.startsWith(`${wanted}/`);
+    const requestedPath = path === undefined ? undefined : pathIn(snapshot, path);
+    const isWanted = (each: string) => requestedPath === undefined || `${each}/`.startsWith(`${requestedPath}/`);
     const sparseInfo = await this.#sparseInfoOf(snapshot);
     const skipped: string[] = [];
     // Write the streamed files first, so that restic sets the times of their directories afterwards.
-    for (const file of sparseInfo.streamed ?? []) {
+    for (const file of sparseInfo.streamedFiles ?? []) {
       const paths = file.paths.filter(isWanted);
       if (paths[0] === undefined) continue;
       await writeStreamedFile(
@@ -160,18 +163,21 @@ class OpenRepository implements ResticRepository {
       );
       skipped.push(...paths);
     }
-    const flags = [...(sparseInfo.streamed === undefined ? ["--sparse"] : []), ...restoreFilter(wanted, skipped)];
+    const flags = [
+      ...(sparseInfo.streamedFiles === undefined ? ["--sparse"] : []),
+      ...restoreFilter(requestedPath, skipped),
+    ];
     const args = ["restore", "--no-lock", "--json", "--verify", `--target=${target}`, ...flags, "--", snapshot.id];
     await this.#run(args, {}, (message) => reportProgress(message, onProgress));
     for (const file of sparseInfo.files) if (isWanted(file.path)) await digHoles(target + file.path);
   }
 
   async ls(snapshot: Snapshot, path: string): Promise<SnapshotEntry[]> {
-    const wanted = pathIn(snapshot, path);
+    const requestedPath = pathIn(snapshot, path);
     const entries: SnapshotEntry[] = [];
-    await this.#run(["ls", "--no-lock", "--json", "--", snapshot.id, wanted], {}, (message) => {
+    await this.#run(["ls", "--no-lock", "--json", "--", snapshot.id, requestedPath], {}, (message) => {
       const { data } = Entry.safeParse(message);
-      if (data !== undefined && (data.path === wanted || dirname(data.path) === wanted))
+      if (data !== undefined && (data.path === requestedPath || dirname(data.path) === requestedPath))
         entries.push({ path: data.path.slice(snapshot.root.length + 2), type: data.type, bytes: data.size });
     });
     if (entries.length > 0) return entries;
@@ -183,11 +189,11 @@ class OpenRepository implements ResticRepository {
   }
 
   async sizeBytes(snapshot: Snapshot): Promise<number> {
-    const [stats, { files, streamed }] = await Promise.all([
+    const [stats, { files, streamedFiles }] = await Promise.all([
       this.#runForJson(["stats", "--no-lock", "--json", "--", snapshot.id]),
       this.#sparseInfoOf(snapshot),
     ]);
-    const holeBytes = (streamed ?? files).reduce((sum, file) => sum + file.holeBytes, 0);
+    const holeBytes = (streamedFiles ?? files).reduce((sum, file) => sum + file.holeBytes, 0);
     // The holes of a sparse file with several hard links may be counted more than once, which can make the difference
     // zero or negative. A snapshot with holes is not empty, so report at least 1 byte.
     return Math.max(Math.min(holeBytes, 1), z.object({ total_size: z.number() }).parse(stats).total_size - holeBytes);
@@ -242,11 +248,11 @@ class OpenRepository implements ResticRepository {
     const search = ["find", "--no-lock", "--json", `--snapshot=${id}`, "--blob", zeroBlobId()];
     const files = await readSparseFiles(this.#output(search, {}));
     const readTree = (tree: string) => this.#runForJson(["cat", "--no-lock", "blob", tree]);
-    const streamed = (await this.#version)?.startsWith("0.14.")
+    const streamedFiles = (await this.#version)?.startsWith("0.14.")
       ? await chooseStreamedFiles(files, readTree)
       : undefined;
-    this.#sparseInfoCache.set(id, { files, streamed });
-    return { files, streamed };
+    this.#sparseInfoCache.set(id, { files, streamedFiles });
+    return { files, streamedFiles };
   }
 
   async #backUp(source: readonly string[], invocation: Invocation, options: BackupOptions): Promise<BackupSummary> {
@@ -298,7 +304,7 @@ class OpenRepository implements ResticRepository {
   }
 
   async *#output(args: readonly string[], invocation: Invocation): AsyncGenerator<Uint8Array> {
-    this.#version ??= versionOf(this.#context.program);
+    this.#version ??= versionOf(this.#context.executable);
     await this.#version;
     yield* runRestic({ ...this.#context, ...invocation, args });
   }

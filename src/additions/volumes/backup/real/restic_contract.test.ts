@@ -15,7 +15,7 @@ describe.skipIf(Bun.which(program) === null)("the real restic (needs restic)", (
   afterAll(() => rm(directory, { recursive: true, force: true }));
 
   resticContract(() => ({
-    restic: realRestic({ program }),
+    restic: realRestic({ executable: program }),
     destination: directory,
     directory,
     async write(path, text) {

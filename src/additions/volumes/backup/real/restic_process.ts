@@ -10,7 +10,7 @@ import { ResticError } from "../restic.ts";
 import { resticFailure } from "../restic_errors.ts";
 
 export interface ResticCommand {
-  readonly program: string;
+  readonly executable: string;
   readonly repository: Repository;
   readonly cacheDirectory: string | undefined;
   readonly args: readonly string[];
@@ -68,7 +68,7 @@ class ResticProcess {
   #failure: { readonly error: unknown } | undefined;
 
   constructor(command: ResticCommand, caFlags: readonly string[]) {
-    const { program, repository, cacheDirectory, args, cwd = "/", input } = command;
+    const { executable, repository, cacheDirectory, args, cwd = "/", input } = command;
     const limitBytes = repository.memoryLimitBytes ?? defaultMemoryLimitBytes;
     const backend = backendOf(repository);
     const cache = cacheDirectory === undefined ? ["--no-cache"] : [`--cache-dir=${cacheDirectory}`, "--cleanup-cache"];
@@ -81,7 +81,7 @@ class ResticProcess {
     };
     // Kill restic when Wherry exits. Otherwise it could finish a snapshot that is tagged as consistent after the paused
     // pods have resumed.
-    const argv = ["--pdeathsig", "KILL", "--", program, ...cache, ...backend.flags, ...caFlags, ...args];
+    const argv = ["--pdeathsig", "KILL", "--", executable, ...cache, ...backend.flags, ...caFlags, ...args];
     const child = spawn("setpriv", argv, { cwd, env, stdio: [input ? "pipe" : "ignore", "pipe", "pipe"] });
     this.#command = command;
     this.#child = child;

@@ -36,7 +36,7 @@ afterEach(async () => {
 });
 
 const newGuard = (watchdog = async () => join(scratch, "watchdog")) =>
-  new GuardProcess({ directory: join(scratch, "guard"), watchdog, systemd: false, clock, log });
+  new GuardProcess({ directory: join(scratch, "guard"), watchdog, usesSystemd: false, clock, log });
 const watchdogWrites = () => readFileSync(join(scratch, "watchdog"), "utf8");
 const guardPid = () => Number(readFileSync(join(scratch, "guard/pid"), "utf8"));
 
@@ -61,7 +61,7 @@ test("the guard feeds the watchdog until it is released, and then closes it with
   await guard.release();
   expect(watchdogWrites()).toMatch(/^\.+V$/);
   await until(() => !existsSync(`/proc/${pid}`));
-  expect(await newGuard().inherited()).toBeUndefined();
+  expect(await newGuard().readInheritedOrders()).toBeUndefined();
 });
 
 test.each(["SIGKILL", "SIGSTOP"])("a guard that gets %s does not close the watchdog, and is replaced", async (name) => {
@@ -83,7 +83,7 @@ test("a restarted node takes over the running guard and its orders", async () =>
   await newGuard().enforce(orders);
   const pid = guardPid();
   const restartedGuard = newGuard();
-  expect(await restartedGuard.inherited()).toEqual(orders);
+  expect(await restartedGuard.readInheritedOrders()).toEqual(orders);
   await restartedGuard.enforce([]);
   expect(guardPid()).toBe(pid);
 });
@@ -103,7 +103,7 @@ test("reports why the watchdog cannot be opened even if the guard has cleared it
         action();
       }),
   };
-  const options = { directory: join(scratch, "guard"), watchdog: async () => scratch, systemd: false, log };
+  const options = { directory: join(scratch, "guard"), watchdog: async () => scratch, usesSystemd: false, log };
   await expect(new GuardProcess({ ...options, clock: errorClearingClock }).enforce([])).rejects.toThrow(
     "Is a directory",
   );

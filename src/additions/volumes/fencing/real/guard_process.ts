@@ -22,7 +22,7 @@ export interface GuardProcessOptions {
    */
   readonly watchdog?: (() => Promise<string>) | undefined;
   /** Starts the guard in a systemd scope, so that it outlives Wherry's unit. */
-  readonly systemd: boolean;
+  readonly usesSystemd: boolean;
   readonly clock: Clock;
   readonly log: Log;
 }
@@ -64,7 +64,7 @@ export class GuardProcess implements Guard {
   }
 
   /** Returns the orders that were last written to the guard, or undefined if there is no orders file. */
-  async inherited(): Promise<GuardOrder[] | undefined> {
+  async readInheritedOrders(): Promise<GuardOrder[] | undefined> {
     const [header, ...lines] = this.#readOrders();
     if (header === undefined) return undefined;
     return lines
@@ -127,7 +127,7 @@ export class GuardProcess implements Guard {
 
   /** Writes the orders, starting the guard if necessary, and returns the guard's status for them. */
   async #send(action: "run" | "exit", orders: readonly GuardOrder[]): Promise<GuardStatus> {
-    const { systemd, log } = this.#options;
+    const { usesSystemd, log } = this.#options;
     const orderedPodUids = new Set(orders.map(({ podUid }) => podUid));
     const lines = [
       `1 ${++this.#sequence} ${action} ${this.#watchdog ?? "none"}`,
@@ -143,7 +143,7 @@ export class GuardProcess implements Guard {
     let status = await this.#awaitConfirmation(action, () => this.#pid() !== undefined);
     // If the systemd scope cannot be started, start the guard without one. Stopping Wherry's unit then also sends
     // SIGTERM to the guard, which freezes its pods early. That is still safe.
-    for (const inScope of systemd ? [true, false] : [false]) {
+    for (const inScope of usesSystemd ? [true, false] : [false]) {
       if (status !== undefined) break;
       const unresponsivePid = this.#pid();
       if (unresponsivePid !== undefined) {
@@ -223,8 +223,8 @@ export class GuardProcess implements Guard {
 
 /** Kills the pods of a guard that a crashed node left behind, and stops the guard. Used when uninstalling Wherry. */
 export async function removeGuard(dataDir: string, clock: Clock, log: Log): Promise<void> {
-  const guard = new GuardProcess({ directory: guardDirectory(dataDir), systemd: false, clock, log });
-  const orders = await guard.inherited();
+  const guard = new GuardProcess({ directory: guardDirectory(dataDir), usesSystemd: false, clock, log });
+  const orders = await guard.readInheritedOrders();
   if (orders === undefined) return;
   await guard.enforce(orders.map((order) => ({ ...order, until: "kill" })));
   await guard.release();

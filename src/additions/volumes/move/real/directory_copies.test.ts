@@ -29,14 +29,14 @@ function setUp(script: string) {
 async function copyTwice(source: string, target: string, change: () => void): Promise<number> {
   // Advance the clock, so that the baseline does not treat the new files as recently changed.
   setSystemTime(Date.now() + 10_000);
-  const baseline = await copies.baseline(source, signal);
+  const baseline = await copies.recordBaseline(source, signal);
   setSystemTime();
   await copies.extract(target, copies.archive(source, true, signal), signal);
   change();
-  await copies.prune(target, baseline.unchanged(signal), signal);
+  await copies.prune(target, baseline.listUnchanged(signal), signal);
   let size = 0;
   const countedChanges = async function* (): Bytes {
-    for await (const chunk of baseline.changes(signal)) {
+    for await (const chunk of baseline.archiveChanges(signal)) {
       size += chunk.length;
       yield chunk;
     }

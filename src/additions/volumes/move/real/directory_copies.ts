@@ -53,14 +53,14 @@ async function takeBaseline(directory: string, signal: AbortSignal): Promise<Bas
   const changedHardLinkInodes = new Set<string>();
   const isChanged = (entry: Entry) => changedHardLinkInodes.has(entry.inode) || !settledVersions.has(versionOf(entry));
   return {
-    async *unchanged(signal) {
+    async *listUnchanged(signal) {
       for await (const batch of listEntries(directory, false, signal))
         for (const entry of batch)
           if (!entry.isDirectory && entry.links > 1 && isChanged(entry)) changedHardLinkInodes.add(entry.inode);
       for await (const batch of listEntries(directory, false, signal))
         yield bytesOf(batch.filter((entry) => entry.isDirectory || !isChanged(entry)).map(identityOf));
     },
-    changes(signal) {
+    archiveChanges(signal) {
       const input = (async function* () {
         for await (const batch of listEntries(directory, false, signal))
           yield bytesOf(batch.filter((entry) => entry.isDirectory || isChanged(entry)).map(({ path }) => `${path}\0`));
@@ -72,7 +72,7 @@ async function takeBaseline(directory: string, signal: AbortSignal): Promise<Bas
 }
 
 export const realDirectoryCopies: DirectoryCopies = {
-  baseline: takeBaseline,
+  recordBaseline: takeBaseline,
   sync,
 
   archive: (directory, isLive, signal) =>
@@ -80,7 +80,7 @@ export const realDirectoryCopies: DirectoryCopies = {
       directory,
       signal,
       // tar exits with 1 if a file changes while it is read.
-      tolerated: isLive ? [1] : [],
+      toleratedExitCodes: isLive ? [1] : [],
     }),
 
   async summarize(directory, signal) {

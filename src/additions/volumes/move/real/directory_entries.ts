@@ -31,7 +31,7 @@ const format = "%y %D:%i %n %C@ %s %m:%U:%G:%Ts\\0%l\\0%p\\0";
  */
 export async function* listEntries(directory: string, isLive: boolean, signal: AbortSignal): AsyncGenerator<Entry[]> {
   // find exits with 1 if an entry vanishes. That is expected if the directory is still in use (`isLive`).
-  const options = { directory, signal, tolerated: isLive ? [1] : [] };
+  const options = { directory, signal, toleratedExitCodes: isLive ? [1] : [] };
   let incompleteEntry = "";
   for await (const chunk of toolOutput("find", [".", "!", "-type", "s", "-printf", format], options)) {
     const fields = (incompleteEntry + Buffer.from(chunk).toString("latin1")).split("\0");

@@ -8,7 +8,7 @@ interface ToolOptions {
   readonly signal: AbortSignal;
   readonly input?: Bytes;
   /** Exit codes other than 0 that are not failures. */
-  readonly tolerated?: readonly number[];
+  readonly toleratedExitCodes?: readonly number[];
 }
 
 const maxErrorLength = 1000;
@@ -20,7 +20,7 @@ const maxErrorLength = 1000;
 export async function* toolOutput(
   program: string,
   args: readonly string[],
-  { directory, signal, input, tolerated = [] }: ToolOptions,
+  { directory, signal, input, toleratedExitCodes = [] }: ToolOptions,
 ): AsyncGenerator<Uint8Array> {
   signal.throwIfAborted();
   // Clear TAR_OPTIONS, so that the environment cannot add options to tar.
@@ -68,7 +68,7 @@ export async function* toolOutput(
     if (code === 0) await inputWritten;
     if (inputFailure !== undefined) throw inputFailure.error;
     if (code instanceof Error) throw code;
-    if (code !== 0 && !tolerated.includes(code))
+    if (code !== 0 && !toleratedExitCodes.includes(code))
       throw new Error(
         `${program} failed in ${directory} with exit code ${code}: ${stderrText.trim().slice(0, maxErrorLength)}`,
       );

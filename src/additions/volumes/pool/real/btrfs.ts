@@ -20,14 +20,14 @@ interface StartOptions {
   /** The error code to report if the program fails (default: "Failed"). */
   readonly failure?: PoolErrorCode;
   /** The exit codes that are not a failure (default: 0). */
-  readonly exitCodes?: readonly number[];
+  readonly successExitCodes?: readonly number[];
 }
 
 /** Starts a program. The returned `exited` promise resolves to its standard error, or rejects with PoolError. */
 function start(
   program: string,
   args: readonly string[],
-  { signal, failure = "Failed", exitCodes = [0] }: StartOptions,
+  { signal, failure = "Failed", successExitCodes = [0] }: StartOptions,
 ) {
   const child = spawn(program, args, { stdio: "pipe", env: { ...toolEnvironment(), TZ: "UTC" } });
   const kill = () => void child.kill("SIGKILL");
@@ -43,7 +43,7 @@ function start(
       reject(new PoolError("Unsupported", `cannot run ${program}: ${advice}`, { cause }));
     });
     child.on("close", (code) => {
-      if (code !== null && exitCodes.includes(code)) return resolve(stderr);
+      if (code !== null && successExitCodes.includes(code)) return resolve(stderr);
       const reason = signal.aborted ? String(signal.reason) : stderr.trim().replaceAll("\n", "; ");
       const isFull = /No space left on device|Disk quota exceeded/.test(stderr);
       reject(new PoolError(isFull ? "NoSpace" : failure, `"${program} ${args.join(" ")}" failed: ${reason}`));
@@ -125,7 +125,7 @@ export async function receiveStream(directory: string, stream: AsyncIterable<Uin
 
 export interface Subvolume {
   /** The subvolume's ID, which increases with each subvolume that is created. */
-  readonly number: number;
+  readonly id: number;
   readonly uuid: string;
   readonly parentUuid: string | undefined;
   readonly receivedUuid: string | undefined;
@@ -145,7 +145,7 @@ export async function showSubvolume(path: string): Promise<Subvolume> {
   };
   const optional = (name: string) => (field(name) === "-" ? undefined : field(name));
   return {
-    number: Number(field("Subvolume ID")),
+    id: Number(field("Subvolume ID")),
     uuid: field("UUID"),
     parentUuid: optional("Parent UUID"),
     receivedUuid: optional("Received UUID"),

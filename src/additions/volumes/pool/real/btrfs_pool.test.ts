@@ -121,11 +121,11 @@ describe.skipIf(!canRun)("the btrfs pool (needs root) (needs btrfs)", () => {
     await pool.create("table", sizeBytes);
     await shell(data, "head -c 32M /dev/urandom >file; sync file");
     for (const blocks of [255, 254]) {
-      await pool.fitQuota("table", sizeBytes);
+      await pool.adjustQuota("table", sizeBytes);
       const overwrite = `dd if=/dev/urandom of=file bs=4k count=${blocks} seek=$((i * 256)) conv=notrunc`;
       await shell(data, `for i in $(seq 0 23); do ${overwrite}; done; sync -f .`);
     }
-    await pool.fitQuota("table", sizeBytes);
+    await pool.adjustQuota("table", sizeBytes);
     expect((await pool.usage("table")).limitBytes).toBe(sizeBytes);
     await expect(shell(data, "head -c 50M /dev/urandom >other")).rejects.toThrow("quota exceeded");
     await pool.remove("table");
@@ -205,7 +205,7 @@ describe.skipIf(!canRun)("the btrfs pool (needs root) (needs btrfs)", () => {
     await pool.clone("v", "user-full", { keepAs: "kept-1", limitBytes: 8 * mebibyte });
     expect(await damagedParts()).toEqual(["data"]);
     await pool.snapshot("v", "copy-1-1");
-    await pool.retire("v", "kept-2");
+    await pool.convertDataToSnapshot("v", "kept-2");
     expect(await damagedParts()).toEqual(["copy"]);
     expect((await pool.snapshots("v")).find(({ name }) => name === "copy-1-1")?.isDamaged).toBe(true);
     await pool.clone("v", "user-empty", { keepAs: "kept-3", limitBytes: 8 * mebibyte });

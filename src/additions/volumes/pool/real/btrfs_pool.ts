@@ -73,8 +73,8 @@ export class BtrfsPool implements Pool {
     return this.#space.shrink();
   }
 
-  freeDeleted(): Promise<void> {
-    return this.#space.freeDeleted();
+  reclaimDeletedSpace(): Promise<void> {
+    return this.#space.reclaimDeletedSpace();
   }
 
   scrubIfDue(signal: AbortSignal): Promise<void> {
@@ -104,12 +104,12 @@ export class BtrfsPool implements Pool {
   async create(volume: string, limitBytes: number): Promise<void> {
     const dataPath = this.dataPath(volume);
     await this.#subvolumes.open({ mayCreate: true });
-    await this.#subvolumes.change(volume, async () => {
-      if (await exists(dataPath)) return this.#quotas.limit(volume, dataPath, limitBytes);
+    await this.#subvolumes.withVolumeLockAndSync(volume, async () => {
+      if (await exists(dataPath)) return this.#quotas.setLimit(volume, dataPath, limitBytes);
       await mkdir(this.directoryOf(volume), { recursive: true, mode: 0o700 });
       await btrfs("subvolume", "create", `${dataPath}.new`);
       await chmod(`${dataPath}.new`, 0o777);
-      await this.#quotas.limit(volume, `${dataPath}.new`, limitBytes);
+      await this.#quotas.setLimit(volume, `${dataPath}.new`, limitBytes);
       await rename(`${dataPath}.new`, dataPath);
     });
   }
@@ -122,23 +122,27 @@ export class BtrfsPool implements Pool {
   }
 
   setLimit(volume: string, limitBytes: number): Promise<void> {
-    return this.#subvolumes.change(volume, async () =>
-      this.#quotas.limit(volume, await this.#subvolumes.data(volume), limitBytes),
+    return this.#subvolumes.withVolumeLockAndSync(volume, async () =>
+      this.#quotas.setLimit(volume, await this.#subvolumes.requireDataPath(volume), limitBytes),
     );
   }
 
-  async fitQuota(volume: string, sizeBytes: number): Promise<void> {
+  async adjustQuota(volume: string, sizeBytes: number): Promise<void> {
     await this.#subvolumes.open();
-    const applyQuota = await this.#quotas.planFit(volume, await this.#subvolumes.data(volume), sizeBytes);
+    const applyQuota = await this.#quotas.planAdjustment(
+      volume,
+      await this.#subvolumes.requireDataPath(volume),
+      sizeBytes,
+    );
     if (applyQuota !== undefined) await this.#subvolumes.withVolumeLock(volume, applyQuota);
   }
 
   async usage(volume: string): Promise<VolumeUsage> {
     await this.#subvolumes.open();
-    const dataPath = await this.#subvolumes.data(volume);
+    const dataPath = await this.#subvolumes.requireDataPath(volume);
     // Called for its side effect: it starts a rescan if the kernel has stopped quota accounting.
     await showQuota(dataPath);
-    const { usedBytes, sizeBytes: limitBytes } = await this.#quotas.describe(volume, dataPath);
+    const { usedBytes, sizeBytes: limitBytes } = await this.#quotas.readUsage(volume, dataPath);
     const { freeBytes } = await this.#fileSystem.space();
     return { usedBytes, limitBytes, availableBytes: Math.max(0, Math.min(limitBytes - usedBytes, freeBytes)) };
   }
@@ -149,19 +153,19 @@ export class BtrfsPool implements Pool {
 
   async remove(volume: string): Promise<void> {
     if (!(await this.#subvolumes.openIfInitialized())) return;
-    await this.#subvolumes.change(volume, () => removeWithSubvolumes(this.directoryOf(volume)));
-    this.#subvolumes.forget(volume);
+    await this.#subvolumes.withVolumeLockAndSync(volume, () => removeWithSubvolumes(this.directoryOf(volume)));
+    this.#subvolumes.evictFromCache(volume);
     this.#quotas.forget(volume);
   }
 
   async removeTrashed(path: string): Promise<void> {
     await this.#subvolumes.open();
     await removeWithSubvolumes(path);
-    await this.freeDeleted();
+    await this.reclaimDeletedSpace();
   }
 
   snapshot(volume: string, name: string): Promise<Snapshot> {
-    return this.#subvolumes.withVolumeLock(volume, () => this.#subvolumes.snapshot(volume, name));
+    return this.#subvolumes.withVolumeLock(volume, () => this.#subvolumes.takeSnapshot(volume, name));
   }
 
   snapshots(volume: string): Promise<Snapshot[]> {
@@ -170,7 +174,7 @@ export class BtrfsPool implements Pool {
 
   snapshotBytes(volume: string, name: string): Promise<{ totalBytes: number; exclusiveBytes: number }> {
     return this.#subvolumes.withVolumeLock(volume, async () => {
-      await this.#subvolumes.find(volume, name);
+      await this.#subvolumes.requireSnapshot(volume, name);
       const { usedBytes, exclusiveBytes } = await showQuota(this.snapshotPath(volume, name));
       return { totalBytes: usedBytes, exclusiveBytes };
     });
@@ -179,25 +183,25 @@ export class BtrfsPool implements Pool {
   async deleteSnapshot(volume: string, name: string): Promise<void> {
     const path = this.snapshotPath(volume, name);
     if (!(await this.#subvolumes.openIfInitialized())) return;
-    await this.#subvolumes.change(volume, async () => {
+    await this.#subvolumes.withVolumeLockAndSync(volume, async () => {
       if (await exists(path)) await btrfs("subvolume", "delete", path);
       if (await exists(this.#subvolumes.snapshotDirectory(volume, name)))
         await rmdir(this.#subvolumes.snapshotDirectory(volume, name));
-      this.#subvolumes.forget(volume, name);
+      this.#subvolumes.evictFromCache(volume, name);
       if (this.#deletions++ % deletionsPerQuotaCleanup === 0)
         await btrfs("qgroup", "clear-stale", this.root).catch(() => undefined);
     });
   }
 
   renameSnapshot(volume: string, name: string, newName: string): Promise<void> {
-    return this.#subvolumes.change(volume, async () => {
-      await this.#subvolumes.find(volume, name);
-      await this.#subvolumes.checkUnused(volume, newName);
+    return this.#subvolumes.withVolumeLockAndSync(volume, async () => {
+      await this.#subvolumes.requireSnapshot(volume, name);
+      await this.#subvolumes.checkSnapshotNameFree(volume, newName);
       await rename(
         this.#subvolumes.snapshotDirectory(volume, name),
         this.#subvolumes.snapshotDirectory(volume, newName),
       );
-      this.#subvolumes.forget(volume, name);
+      this.#subvolumes.evictFromCache(volume, name);
     });
   }
 
@@ -217,8 +221,8 @@ export class BtrfsPool implements Pool {
     signal: AbortSignal,
   ): AsyncIterable<Uint8Array> {
     await this.#subvolumes.open();
-    await this.#subvolumes.find(volume, name);
-    if (parent !== undefined) await this.#subvolumes.find(volume, parent);
+    await this.#subvolumes.requireSnapshot(volume, name);
+    if (parent !== undefined) await this.#subvolumes.requireSnapshot(volume, parent);
     const parentPath = parent === undefined ? undefined : this.snapshotPath(volume, parent);
     yield* sendStream(this.snapshotPath(volume, name), parentPath, signal);
   }
@@ -228,15 +232,15 @@ export class BtrfsPool implements Pool {
   }
 
   clone(volume: string, snapshot: string, options: { keepAs: string; limitBytes: number }): Promise<void> {
-    return this.#subvolumes.change(volume, async () => {
+    return this.#subvolumes.withVolumeLockAndSync(volume, async () => {
       const dataPath = this.dataPath(volume);
-      await this.#subvolumes.find(volume, snapshot);
+      await this.#subvolumes.requireSnapshot(volume, snapshot);
       const hadData = await this.#subvolumes.preserveAsSnapshot(volume, options.keepAs);
       await btrfs("subvolume", "snapshot", this.snapshotPath(volume, snapshot), `${dataPath}.new`);
       // If the volume is damaged, the clone may share the damaged blocks, so mark it as damaged until the next scrub.
       await this.#scrubber.propagateDamage(volume, "data", `${dataPath}.new`);
       await this.#quotas.restoreHoles(`${dataPath}.new`, options.limitBytes);
-      await this.#quotas.limit(volume, `${dataPath}.new`, options.limitBytes);
+      await this.#quotas.setLimit(volume, `${dataPath}.new`, options.limitBytes);
       await this.#subvolumes.replaceData(volume, `${dataPath}.new`, hadData);
     });
   }
@@ -246,8 +250,8 @@ export class BtrfsPool implements Pool {
     await this.#subvolumes.open({ mayCreate: true });
     await this.discardStage(volume);
     checkRestoreFits(volume, bytes, await this.#space.measure());
-    await this.#space.grow(bytes);
-    await this.#subvolumes.change(volume, async () => {
+    await this.#space.growIfNeeded(bytes);
+    await this.#subvolumes.withVolumeLockAndSync(volume, async () => {
       await mkdir(this.directoryOf(volume), { recursive: true, mode: 0o700 });
       await btrfs("subvolume", "create", stagePath);
       await chmod(stagePath, 0o777);
@@ -257,12 +261,12 @@ export class BtrfsPool implements Pool {
   }
 
   commitStage(volume: string, options: { keepAs: string; limitBytes: number }): Promise<void> {
-    return this.#subvolumes.change(volume, async () => {
+    return this.#subvolumes.withVolumeLockAndSync(volume, async () => {
       const stagePath = this.#stagePath(volume);
       if (!(await exists(stagePath))) throw new PoolError("NotFound", `volume ${volume} has no staged data`);
       await syncFileSystem(stagePath);
       const hadData = await this.#subvolumes.preserveAsSnapshot(volume, options.keepAs);
-      await this.#quotas.limit(volume, stagePath, options.limitBytes);
+      await this.#quotas.setLimit(volume, stagePath, options.limitBytes);
       await this.#subvolumes.replaceData(volume, stagePath, hadData);
       this.#space.stagedRestoreBytes.delete(volume);
     });
@@ -271,12 +275,12 @@ export class BtrfsPool implements Pool {
   async discardStage(volume: string): Promise<void> {
     this.#space.stagedRestoreBytes.delete(volume);
     if (!(await this.#subvolumes.openIfInitialized())) return;
-    await this.#subvolumes.change(volume, () => removeWithSubvolumes(this.#stagePath(volume)));
+    await this.#subvolumes.withVolumeLockAndSync(volume, () => removeWithSubvolumes(this.#stagePath(volume)));
   }
 
-  async retire(volume: string, keepAs: string): Promise<void> {
+  async convertDataToSnapshot(volume: string, keepAs: string): Promise<void> {
     if (!(await this.#subvolumes.openIfInitialized())) return;
-    await this.#subvolumes.change(volume, async () => {
+    await this.#subvolumes.withVolumeLockAndSync(volume, async () => {
       if (await this.#subvolumes.preserveAsSnapshot(volume, keepAs)) {
         // If the data was damaged, mark the node's snapshots as damaged too. They share its blocks, and now serve as
         // the standby copy.
@@ -296,7 +300,7 @@ export class BtrfsPool implements Pool {
   }
 
   writeEpoch(volume: string, epoch: number): Promise<void> {
-    return this.#subvolumes.change(volume, async () => {
+    return this.#subvolumes.withVolumeLockAndSync(volume, async () => {
       await mkdir(this.directoryOf(volume), { recursive: true, mode: 0o700 });
       await writeAtomically(`${this.directoryOf(volume)}/epoch`, `${epoch}\n`);
     });

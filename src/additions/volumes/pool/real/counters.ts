@@ -36,8 +36,8 @@ export class Counters {
   }
 
   /** The bytes that count towards a subvolume's quota. Undefined before Linux 5.9. */
-  referencedBytes(subvolume: number): Promise<number | undefined> {
-    return this.#sum(`qgroups/0_${subvolume}/referenced`, `qgroups/0_${subvolume}/rsv_data`);
+  referencedBytes(subvolumeId: number): Promise<number | undefined> {
+    return this.#sum(`qgroups/0_${subvolumeId}/referenced`, `qgroups/0_${subvolumeId}/rsv_data`);
   }
 
   /** Returns the sysfs directories of the file system's devices. */
@@ -47,7 +47,7 @@ export class Counters {
   }
 
   /** The total number of read and checksum errors that the kernel has recorded. Always 0 before Linux 5.14. */
-  async readErrors(): Promise<number> {
+  async readErrorCount(): Promise<number> {
     const texts = await Promise.all((await this.devices()).map((device) => readText(`${device}/error_stats`)));
     const counts = texts.join("\n").matchAll(/^(?:read|corruption)_errs (\d+)$/gm);
     return [...counts].reduce((sum, [, count]) => sum + Number(count), 0);

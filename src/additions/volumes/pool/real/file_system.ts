@@ -39,36 +39,36 @@ export class PoolFileSystem {
   counters = new Counters();
   readonly #options: PoolOptions;
   /** The path of the image file. Undefined if the pool is a directory given by --volume-pool-path. */
-  readonly #image: string | undefined;
+  readonly #imagePath: string | undefined;
   /** The file in the data directory that records the pool's random ID. */
   readonly #expectedIdFile: string;
   /** The file inside the pool that contains the same ID. */
   readonly #idFile: string;
-  #openId: string | undefined;
+  #mountedPoolId: string | undefined;
 
   constructor(options: PoolOptions) {
     const { root, image, expectedId } = poolFiles(options);
     this.root = root;
     this.#options = options;
-    this.#image = options.poolPath === undefined ? image : undefined;
+    this.#imagePath = options.poolPath === undefined ? image : undefined;
     this.#expectedIdFile = expectedId;
     this.#idFile = `${root}/wherry-pool-v1`;
     this.headroomBytes = options.headroomBytes ?? defaultHeadroomBytes;
   }
 
   async isInitialized(): Promise<boolean> {
-    return (await exists(this.#expectedIdFile)) || exists(this.#image ?? this.#idFile);
+    return (await exists(this.#expectedIdFile)) || exists(this.#imagePath ?? this.#idFile);
   }
 
   /** Whether the pool is still mounted. Call this before every operation, because it can be unmounted at any time. */
   async isOpen(): Promise<boolean> {
-    return this.#openId !== undefined && (await readText(this.#idFile)) === this.#openId;
+    return this.#mountedPoolId !== undefined && (await readText(this.#idFile)) === this.#mountedPoolId;
   }
 
   async unsupportedReason(): Promise<string | undefined> {
     const problem = await btrfs("--version").then(() => undefined, describeError);
     if (problem !== undefined) return problem;
-    if (this.#image === undefined)
+    if (this.#imagePath === undefined)
       return hasMagic(await fileSystemTypeOf(this.root), btrfsMagic)
         ? undefined
         : `--volume-pool-path ${this.root} is not a directory on a btrfs file system: mount one there, or omit the flag`;
@@ -87,14 +87,14 @@ export class PoolFileSystem {
     const expectedId = await readText(this.#expectedIdFile);
     const isNew = !(await this.isInitialized());
     if (isNew && !mayCreate) throw new PoolError("NoPool", "this node has no volume pool");
-    const source = this.#image ?? this.#idFile;
+    const source = this.#imagePath ?? this.#idFile;
     if (!isNew && !(await exists(source))) throw this.#missingPoolError(`${source} does not exist`);
     const unsupported = await this.unsupportedReason();
     if (unsupported !== undefined) throw new PoolError("Unsupported", unsupported);
-    if (this.#image !== undefined) {
-      if (isNew) await this.#createImage(this.#image);
-      if (!(await isMountPoint(this.root))) await mountImage(this.#image, this.root);
-      await fillImage(this.#image, this.root);
+    if (this.#imagePath !== undefined) {
+      if (isNew) await this.#createImage(this.#imagePath);
+      if (!(await isMountPoint(this.root))) await mountImage(this.#imagePath, this.root);
+      await fillImage(this.#imagePath, this.root);
     }
     let id = await readText(this.#idFile);
     if (expectedId !== undefined && id !== expectedId)
@@ -108,7 +108,7 @@ export class PoolFileSystem {
     }
     if (expectedId === undefined) await writeAtomically(this.#expectedIdFile, id);
     this.counters = await Counters.of(this.root);
-    this.#openId = id;
+    this.#mountedPoolId = id;
   }
 
   async space(): Promise<PoolSpace> {
@@ -120,15 +120,15 @@ export class PoolFileSystem {
 
   /** The disk that contains the image. Undefined if the pool is a directory given by --volume-pool-path. */
   async disk(): Promise<ImageDisk | undefined> {
-    return this.#image === undefined ? undefined : this.#dataDisk();
+    return this.#imagePath === undefined ? undefined : this.#dataDisk();
   }
 
   async grow(bytes: number): Promise<void> {
-    if (this.#image !== undefined) await growImage(this.#image, this.root, bytes);
+    if (this.#imagePath !== undefined) await growImage(this.#imagePath, this.root, bytes);
   }
 
   async shrink(bytes: number): Promise<void> {
-    if (this.#image !== undefined) await shrinkImage(this.#image, this.root, bytes);
+    if (this.#imagePath !== undefined) await shrinkImage(this.#imagePath, this.root, bytes);
   }
 
   async #dataDisk(): Promise<ImageDisk> {

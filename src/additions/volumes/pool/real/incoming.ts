@@ -9,14 +9,14 @@ const mebibyte = 2 ** 20;
 export interface IncomingStream {
   readonly volume: string;
   /** Stops the stream. The abort reason is the PoolError to report. */
-  readonly stop: AbortController;
+  readonly abortController: AbortController;
   writtenBytes: number;
 }
 
 export interface IncomingSpace {
   /** Grows the pool's image file if necessary, and returns the current space measurements. */
   measure(): Promise<BudgetInput>;
-  freeDeleted(): Promise<void>;
+  reclaimDeletedSpace(): Promise<void>;
 }
 
 export class IncomingStreams {
@@ -32,7 +32,7 @@ export class IncomingStreams {
   }
 
   async track<T>(volume: string, receive: (stream: IncomingStream) => Promise<T>): Promise<T> {
-    const stream = { volume, stop: new AbortController(), writtenBytes: 0 };
+    const stream = { volume, abortController: new AbortController(), writtenBytes: 0 };
     this.#streams.add(stream);
     try {
       return await receive(stream);
@@ -42,35 +42,35 @@ export class IncomingStreams {
   }
 
   /**
-   * Aborts the incoming streams if the pool is short of space. This is needed for stalled streams, because `limit`
+   * Aborts the incoming streams if the pool is short of space. This is needed for stalled streams, because `withSpaceLimit`
    * checks the space only when a chunk arrives.
    */
   stopIfLowOnSpace(input: BudgetInput): void {
-    if (!planBudget(input).isShort) return;
-    for (const { volume, stop, writtenBytes } of this.#streams)
-      if (writtenBytes > 0) stop.abort(noSpaceForCopy(volume, input));
+    if (!planBudget(input).isLowOnSpace) return;
+    for (const { volume, abortController, writtenBytes } of this.#streams)
+      if (writtenBytes > 0) abortController.abort(noSpaceForCopy(volume, input));
   }
 
   /**
    * Yields the chunks unchanged, and throws when the space allowed for copies is used up. It checks the space before
    * the first chunk, and then at intervals that get shorter as space runs out.
    */
-  async *limit(stream: IncomingStream, chunks: AsyncIterable<Uint8Array>): AsyncIterable<Uint8Array> {
+  async *withSpaceLimit(stream: IncomingStream, chunks: AsyncIterable<Uint8Array>): AsyncIterable<Uint8Array> {
     let checkAtBytes = 0;
     let hasFreed = false;
     for await (const chunk of chunks) {
       if (stream.writtenBytes + chunk.length > checkAtBytes) {
         let input = await this.#space.measure();
-        if (planBudget(input).copyBytes < chunk.length && !hasFreed) {
+        if (planBudget(input).availableForCopiesBytes < chunk.length && !hasFreed) {
           hasFreed = true;
-          await this.#space.freeDeleted();
+          await this.#space.reclaimDeletedSpace();
           input = await this.#space.measure();
         }
-        const { copyBytes } = planBudget(input);
-        if (copyBytes < chunk.length) throw noSpaceForCopy(stream.volume, input);
+        const { availableForCopiesBytes } = planBudget(input);
+        if (availableForCopiesBytes < chunk.length) throw noSpaceForCopy(stream.volume, input);
         // Check again after an eighth of the budget, because small files take several times as much space on disk as in
         // the stream.
-        const shareBytes = copyBytes / 8 / this.#streams.size;
+        const shareBytes = availableForCopiesBytes / 8 / this.#streams.size;
         checkAtBytes = stream.writtenBytes + Math.min(32 * mebibyte, Math.max(mebibyte / 2, shareBytes));
       }
       stream.writtenBytes += chunk.length;

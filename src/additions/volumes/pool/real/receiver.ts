@@ -40,36 +40,40 @@ export class Receiver {
     await this.#subvolumes.open({ mayCreate: true });
     // Use a separate lock instead of the volume's main lock, because receiving a stream can take hours.
     return this.#subvolumes.locks.run(`receive ${volume}`, () =>
-      this.#space.incoming.track(volume, (incomingStream) => this.#receive(incomingStream, name, stream, signal)),
+      this.#space.incomingStreams.track(volume, (incomingStream) =>
+        this.#receive(incomingStream, name, stream, signal),
+      ),
     );
   }
 
   async #receive(incomingStream: IncomingStream, name: string, stream: AsyncIterable<Uint8Array>, signal: AbortSignal) {
-    const { volume, stop } = incomingStream;
+    const { volume, abortController } = incomingStream;
     const incomingDirectory = `${this.#subvolumes.directoryOf(volume)}/incoming`;
     const isReplacement = (await this.#scrubber.snapshots(volume)).some((each) => each.name === name && each.isDamaged);
-    if (!isReplacement) await this.#subvolumes.checkUnused(volume, name);
+    if (!isReplacement) await this.#subvolumes.checkSnapshotNameFree(volume, name);
     this.#canReceiveHoles ||= await canReceiveHoles();
-    const abort = () => stop.abort(signal.reason);
+    const abort = () => abortController.abort(signal.reason);
     signal.addEventListener("abort", abort);
     if (signal.aborted) abort();
     try {
       await removeWithSubvolumes(incomingDirectory);
       await mkdir(incomingDirectory, { recursive: true, mode: 0o700 });
-      const limitedStream = this.#space.incoming.limit(
+      const limitedStream = this.#space.incomingStreams.withSpaceLimit(
         incomingStream,
         this.#canReceiveHoles ? withHoles(stream) : stream,
       );
-      await receiveStream(incomingDirectory, limitedStream, stop.signal);
+      await receiveStream(incomingDirectory, limitedStream, abortController.signal);
       const subvolume = (await exists(`${incomingDirectory}/data`))
         ? await showSubvolume(`${incomingDirectory}/data`)
         : undefined;
       if (subvolume?.receivedUuid === undefined || !subvolume.isReadOnly)
         throw new PoolError("BadStream", `the stream for volume ${volume} ended before its snapshot was complete`);
       await syncFileSystem(incomingDirectory);
-      await this.#subvolumes.change(volume, async () => {
-        const isDamaged = await this.#scrubber.damageCheck(volume);
-        const parent = (await this.#subvolumes.list(volume)).find(([, { uuid }]) => uuid === subvolume.parentUuid);
+      await this.#subvolumes.withVolumeLockAndSync(volume, async () => {
+        const isDamaged = await this.#scrubber.createDamagePredicate(volume);
+        const parent = (await this.#subvolumes.listSnapshots(volume)).find(
+          ([, { uuid }]) => uuid === subvolume.parentUuid,
+        );
         if (parent !== undefined && isDamaged(...parent))
           throw new PoolError("BadStream", `the copy of volume ${volume} is damaged, so it must be sent in full`);
         if (isReplacement) await removeWithSubvolumes(this.#subvolumes.snapshotDirectory(volume, name));
@@ -81,9 +85,11 @@ export class Receiver {
       // If this cleanup fails too, the next stream removes the directory.
       await removeWithSubvolumes(incomingDirectory).catch(() => undefined);
       const cause =
-        stop.signal.reason instanceof PoolError ? stop.signal.reason : asNoSpace(error, this.#subvolumes.root);
+        abortController.signal.reason instanceof PoolError
+          ? abortController.signal.reason
+          : asNoSpace(error, this.#subvolumes.root);
       const isFull = cause instanceof PoolError && cause.code === "NoSpace";
-      if (isFull && incomingStream.writtenBytes > 0) await this.#space.freeDeleted().catch(() => undefined);
+      if (isFull && incomingStream.writtenBytes > 0) await this.#space.reclaimDeletedSpace().catch(() => undefined);
       throw cause;
     } finally {
       signal.removeEventListener("abort", abort);

@@ -88,7 +88,7 @@ export async function isScrubDue(root: string, counters: Counters): Promise<bool
   const ageMs = Math.abs(Date.now() - record.finishedAtMs);
   // New read errors trigger a scrub. If damage is already known, they do so at most once an hour, because a pod may
   // keep reading a damaged file.
-  if ((record.errors === 0 || ageMs >= hourMs) && (await counters.readErrors()) > record.deviceErrors) return true;
+  if ((record.errors === 0 || ageMs >= hourMs) && (await counters.readErrorCount()) > record.deviceErrors) return true;
   return ageMs >= (record.errors > 0 ? intervalAfterErrorsMs : intervalMs);
 }
 
@@ -114,13 +114,13 @@ export async function scrub(
       // damaged blocks. `withPath` holds the volume's lock.
       await withPath(async (path, part) => {
         damagedVolumes.add(volume);
-        await recordDamage(root, { volume, part, file, lastSubvolume: (await showSubvolume(path)).number });
+        await recordDamage(root, { volume, part, file, lastSubvolume: (await showSubvolume(path)).id });
       });
     } finally {
       await removeWithSubvolumes(scratchSnapshot);
     }
   }
-  const deviceErrors = await counters.readErrors();
+  const deviceErrors = await counters.readErrorCount();
   await changeRecord(root, ({ damaged }) => ({
     finishedAtMs: Date.now(),
     errors,
@@ -144,7 +144,7 @@ async function countErrors(root: string, counters: Counters, signal: AbortSignal
     // -c 3 is the idle I/O class. The exit code is 3 if there are uncorrectable errors.
     const { stdout } = await run("btrfs", ["scrub", "start", "-B", "-R", "-c", "3", root], {
       signal,
-      exitCodes: [0, 3],
+      successExitCodes: [0, 3],
     });
     const count = /uncorrectable_errors: (\d+)/.exec(stdout)?.[1];
     if (count === undefined || /\b(aborted|interrupted|canceled)\b/.test(stdout))
@@ -163,7 +163,7 @@ async function countErrors(root: string, counters: Counters, signal: AbortSignal
 async function firstUnreadableFile(path: string, signal: AbortSignal): Promise<string | undefined> {
   const script = 'cat -- "$@" >/dev/null 2>&1 || for f; do cat -- "$f" >/dev/null 2>&1 || { echo "$f"; break; }; done';
   const find = ["find", path, "-xdev", "-type", "f", "-exec", "sh", "-c", script, "sh", "{}", "+"];
-  const { stdout, stderr } = await run("ionice", ["-c", "3", ...find], { signal, exitCodes: [0, 1] });
+  const { stdout, stderr } = await run("ionice", ["-c", "3", ...find], { signal, successExitCodes: [0, 1] });
   if (stdout !== "") return stdout.split("\n")[0]?.slice(path.length + 1);
   return stderr.includes("Input/output error") ? "." : undefined;
 }

@@ -52,8 +52,8 @@ export class Scrubber {
   async snapshots(volume: string): Promise<Snapshot[]> {
     if (!(await this.#subvolumes.openIfInitialized())) return [];
     return this.#subvolumes.withVolumeLock(volume, async () => {
-      const isDamaged = await this.damageCheck(volume);
-      return (await this.#subvolumes.list(volume)).map(([name, subvolume]) => ({
+      const isDamaged = await this.createDamagePredicate(volume);
+      return (await this.#subvolumes.listSnapshots(volume)).map(([name, subvolume]) => ({
         ...toSnapshot(name, subvolume),
         ...(isDamaged(name, subvolume) && { isDamaged: true }),
       }));
@@ -67,20 +67,20 @@ export class Scrubber {
     const damage = (await readScrubRecord(this.#subvolumes.root))?.damaged.find((each) => each.volume === volume);
     const path = damage && (await this.#subvolumes.pathOf(volume, damage.part));
     if (damage === undefined || path === undefined) return undefined;
-    return (await showSubvolume(path)).number <= damage.lastSubvolume ? damage : undefined;
+    return (await showSubvolume(path)).id <= damage.lastSubvolume ? damage : undefined;
   }
 
   /** If the volume is damaged, extends the damage record to the subvolume at `path` and all older subvolumes. */
   async propagateDamage(volume: string, part: Damage["part"], path: string): Promise<void> {
     const damage = await this.#damageOf(volume);
     if (damage === undefined) return;
-    await recordDamage(this.#subvolumes.root, { ...damage, part, lastSubvolume: (await showSubvolume(path)).number });
+    await recordDamage(this.#subvolumes.root, { ...damage, part, lastSubvolume: (await showSubvolume(path)).id });
   }
 
   /** Returns a predicate that tests whether a replication snapshot of the volume is damaged. */
-  async damageCheck(volume: string): Promise<(name: string, subvolume: Subvolume) => boolean> {
+  async createDamagePredicate(volume: string): Promise<(name: string, subvolume: Subvolume) => boolean> {
     const damaged = (await readScrubRecord(this.#subvolumes.root))?.damaged ?? [];
     const lastDamagedId = damaged.find((each) => each.volume === volume && each.part === "copy")?.lastSubvolume ?? 0;
-    return (name, subvolume) => isReplicationCopy(name) && subvolume.number <= lastDamagedId;
+    return (name, subvolume) => isReplicationCopy(name) && subvolume.id <= lastDamagedId;
   }
 }

@@ -17,7 +17,10 @@ import type { VolumeQuotas } from "./volume_quotas.ts";
 const surplusDelayMs = 30_000;
 
 export class PoolSpaceManager {
-  readonly incoming = new IncomingStreams({ measure: () => this.grow(), freeDeleted: () => this.freeDeleted() });
+  readonly incomingStreams = new IncomingStreams({
+    measure: () => this.growIfNeeded(),
+    reclaimDeletedSpace: () => this.reclaimDeletedSpace(),
+  });
   /** The expected size of each restore in progress, by volume name. */
   readonly stagedRestoreBytes = new Map<string, number>();
   readonly #subvolumes: Subvolumes;
@@ -30,8 +33,8 @@ export class PoolSpaceManager {
   }
 
   async ensureHeadroom(): Promise<PoolSpace> {
-    const input = await this.grow();
-    this.incoming.stopIfLowOnSpace(input);
+    const input = await this.growIfNeeded();
+    this.incomingStreams.stopIfLowOnSpace(input);
     checkNotNearlyFull(input);
     return input.space;
   }
@@ -53,7 +56,7 @@ export class PoolSpaceManager {
     });
   }
 
-  async freeDeleted(): Promise<void> {
+  async reclaimDeletedSpace(): Promise<void> {
     await this.#subvolumes.open();
     // `filesystem sync` wakes the btrfs cleaner thread, and `subvolume sync` waits until it has freed the space.
     await btrfs("filesystem", "sync", this.#subvolumes.root);
@@ -71,7 +74,7 @@ export class PoolSpaceManager {
     for (const name of await listNames(`${this.#subvolumes.root}/volumes`)) {
       const data = `${this.#subvolumes.root}/volumes/${name}/data`;
       // Ignore errors, because the volume is not locked and its data can vanish at any time.
-      const live = (await exists(data)) ? await this.#quotas.describe(name, data).catch(() => undefined) : undefined;
+      const live = (await exists(data)) ? await this.#quotas.readUsage(name, data).catch(() => undefined) : undefined;
       if (live === undefined) this.#quotas.forget(name);
       const stagedBytes = this.stagedRestoreBytes.get(name);
       if (live !== undefined) volumes.push(live);
@@ -84,7 +87,7 @@ export class PoolSpaceManager {
       disk,
       volumes,
       headroomBytes: fileSystem.headroomBytes,
-      incomingBytes: this.incoming.writtenBytes,
+      incomingBytes: this.incomingStreams.writtenBytes,
     };
   }
 
@@ -92,7 +95,7 @@ export class PoolSpaceManager {
    * Grows the image if `extraBytes` more would not fit, and returns the new measurements. It waits for a running shrink
    * only if the image has to grow.
    */
-  async grow(extraBytes = 0): Promise<BudgetInput> {
+  async growIfNeeded(extraBytes = 0): Promise<BudgetInput> {
     const input = await this.measure();
     if (planGrowth(input, extraBytes) === 0) return input;
     return this.#subvolumes.locks.run("", async () => {

@@ -72,7 +72,7 @@ export class Subvolumes {
   }
 
   /** Like `withVolumeLock`, but also syncs the file system afterwards, so that the change is durable. */
-  change(volume: string, action: () => Promise<void>): Promise<void> {
+  withVolumeLockAndSync(volume: string, action: () => Promise<void>): Promise<void> {
     return this.withVolumeLock(volume, async () => {
       await action();
       await syncFileSystem(this.root);
@@ -91,12 +91,12 @@ export class Subvolumes {
   }
 
   /** Returns the path of the volume's writable subvolume. Throws if it does not exist. */
-  async data(volume: string): Promise<string> {
+  async requireDataPath(volume: string): Promise<string> {
     if (await exists(this.dataPath(volume))) return this.dataPath(volume);
     throw new PoolError("NotFound", `volume ${volume} has no data in this node's pool`);
   }
 
-  async find(volume: string, name: string): Promise<Subvolume> {
+  async requireSnapshot(volume: string, name: string): Promise<Subvolume> {
     const path = this.snapshotPath(volume, name);
     const [parent, stats] = [await statIfExists(this.snapshotDirectory(volume, name)), await statIfExists(path)];
     if (stats === undefined) throw new PoolError("NotFound", `volume ${volume} has no snapshot ${name}`);
@@ -109,23 +109,23 @@ export class Subvolumes {
     return subvolume;
   }
 
-  async checkUnused(volume: string, name: string): Promise<void> {
+  async checkSnapshotNameFree(volume: string, name: string): Promise<void> {
     if (await exists(this.snapshotPath(volume, name)))
       throw new PoolError("Exists", `volume ${volume} already has a snapshot ${name}`);
   }
 
   /** Takes a read-only snapshot. No sync is needed, because the ioctl commits the transaction. */
-  async snapshot(volume: string, name: string): Promise<Snapshot> {
-    const data = await this.data(volume);
-    await this.checkUnused(volume, name);
+  async takeSnapshot(volume: string, name: string): Promise<Snapshot> {
+    const data = await this.requireDataPath(volume);
+    await this.checkSnapshotNameFree(volume, name);
     await mkdir(this.snapshotDirectory(volume, name), { recursive: true, mode: 0o700 });
     await btrfs("subvolume", "snapshot", "-r", data, this.snapshotPath(volume, name));
-    return toSnapshot(name, await this.find(volume, name));
+    return toSnapshot(name, await this.requireSnapshot(volume, name));
   }
 
   async hasChanged(volume: string, name: string): Promise<boolean> {
-    const path = await this.data(volume);
-    const snapshot = await this.find(volume, name);
+    const path = await this.requireDataPath(volume);
+    const snapshot = await this.requireSnapshot(volume, name);
     // Sync first: the generation advances only when a transaction commits, and dirty pages are in no transaction yet.
     await syncFileSystem(path);
     const data = await showSubvolume(path);
@@ -134,7 +134,7 @@ export class Subvolumes {
 
   /** Returns the relative paths of the subvolumes that were created inside the volume's data. */
   async nestedSubvolumes(volume: string): Promise<string[]> {
-    const children = await childSubvolumes(await this.data(volume));
+    const children = await childSubvolumes(await this.requireDataPath(volume));
     return children.map((path) => path.split(`${volume}/data/`).at(-1) ?? path);
   }
 
@@ -152,27 +152,27 @@ export class Subvolumes {
           "Replace them with ordinary directories",
       );
     const isKept = (await exists(this.snapshotPath(volume, keepAs))) && !(await this.hasChanged(volume, keepAs));
-    if (!isKept) await this.snapshot(volume, keepAs);
+    if (!isKept) await this.takeSnapshot(volume, keepAs);
     return true;
   }
 
   /** The volume's snapshots, oldest first. */
-  async list(volume: string): Promise<[string, Subvolume][]> {
+  async listSnapshots(volume: string): Promise<[string, Subvolume][]> {
     const found: [string, Subvolume][] = [];
     for (const name of await listNames(`${this.directoryOf(volume)}/snapshots`))
-      if (await exists(this.snapshotPath(volume, name))) found.push([name, await this.find(volume, name)]);
-    return found.sort(([, a], [, b]) => a.number - b.number);
+      if (await exists(this.snapshotPath(volume, name))) found.push([name, await this.requireSnapshot(volume, name)]);
+    return found.sort(([, a], [, b]) => a.id - b.id);
   }
 
   /** Returns the path of the volume's data, or of its newest replication snapshot. */
   async pathOf(volume: string, part: "data" | "copy"): Promise<string | undefined> {
     if (part === "data") return (await exists(this.dataPath(volume))) ? this.dataPath(volume) : undefined;
-    const [name] = (await this.list(volume)).findLast(([each]) => isReplicationCopy(each)) ?? [];
+    const [name] = (await this.listSnapshots(volume)).findLast(([each]) => isReplicationCopy(each)) ?? [];
     return name === undefined ? undefined : this.snapshotPath(volume, name);
   }
 
   /** Removes one snapshot, or all snapshots of the volume, from the cache. */
-  forget(volume: string, snapshot?: string): void {
+  evictFromCache(volume: string, snapshot?: string): void {
     if (snapshot === undefined) this.#snapshotCache.delete(volume);
     else this.#snapshotCache.get(volume)?.delete(snapshot);
   }

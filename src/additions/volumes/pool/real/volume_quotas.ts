@@ -15,18 +15,18 @@ const maxMeasuringTimeFraction = 0.05;
 const digLimitSeconds = 20;
 
 interface QuotaState {
-  readonly subvolume: number;
+  readonly subvolumeId: number;
   /** The volume's size. It is undefined after a restart, because btrfs stores only the quota. */
   sizeBytes: number | undefined;
   quotaBytes: number;
   overheadBytes: number;
-  measured?: { readonly referencedBytes: number; readonly atMs: number; readonly nextAtMs: number } | undefined;
+  lastMeasurement?: { readonly referencedBytes: number; readonly atMs: number; readonly nextAtMs: number } | undefined;
 }
 
 async function fileBytesOf(path: string): Promise<number> {
   // du fails if a file vanishes during the walk, but still prints the total.
   const args = ["--summarize", "--one-file-system", "--block-size=1", path];
-  const { stdout } = await run("du", args, { signal: AbortSignal.timeout(measureTimeoutMs), exitCodes: [0, 1] });
+  const { stdout } = await run("du", args, { signal: AbortSignal.timeout(measureTimeoutMs), successExitCodes: [0, 1] });
   return /^\d+\t/.test(stdout) ? Number.parseInt(stdout, 10) : Number.POSITIVE_INFINITY;
 }
 
@@ -39,14 +39,14 @@ export class VolumeQuotas {
   }
 
   /** Sets the size limit of a subvolume that is, or is about to become, the volume's writable data. */
-  async limit(volume: string, path: string, sizeBytes: number): Promise<void> {
+  async setLimit(volume: string, path: string, sizeBytes: number): Promise<void> {
     const { usedBytes } = await showQuota(path);
     // Set the quota above the current usage. A volume that arrives from another node may already use more than
-    // `sizeBytes`, and would otherwise be unwritable until `planFit` has measured it.
+    // `sizeBytes`, and would otherwise be unwritable until `planAdjustment` has measured it.
     const quotaBytes = Math.ceil(Math.max(sizeBytes, usedBytes + sizeBytes / 10));
     await btrfs("qgroup", "limit", String(quotaBytes), path);
-    const { number } = await showSubvolume(path);
-    this.#entries.set(volume, { subvolume: number, sizeBytes, quotaBytes, overheadBytes: 0 });
+    const { id } = await showSubvolume(path);
+    this.#entries.set(volume, { subvolumeId: id, sizeBytes, quotaBytes, overheadBytes: 0 });
   }
 
   /**
@@ -67,7 +67,7 @@ export class VolumeQuotas {
     this.#entries.delete(volume);
   }
 
-  async describe(volume: string, path: string): Promise<LiveVolume> {
+  async readUsage(volume: string, path: string): Promise<LiveVolume> {
     const { entry, referencedBytes } = await this.#read(volume, path);
     const usedBytes = Math.max(0, referencedBytes - entry.overheadBytes);
     return { name: volume, sizeBytes: entry.sizeBytes ?? entry.quotaBytes, usedBytes };
@@ -77,30 +77,30 @@ export class VolumeQuotas {
    * Measures the volume and plans its quota. This can be slow, so it runs without the volume's lock. If the quota must
    * change, resolves to a function that the caller runs under the lock.
    */
-  async planFit(volume: string, path: string, claimedBytes: number): Promise<(() => Promise<void>) | undefined> {
+  async planAdjustment(volume: string, path: string, claimedBytes: number): Promise<(() => Promise<void>) | undefined> {
     const { entry, referencedBytes } = await this.#read(volume, path);
     // Use the larger size, because an expansion updates the pool before the PersistentVolume.
     const sizeBytes = Math.max(claimedBytes, entry.sizeBytes ?? 0);
-    if (sizeBytes !== entry.sizeBytes) entry.measured = undefined;
+    if (sizeBytes !== entry.sizeBytes) entry.lastMeasurement = undefined;
     entry.sizeBytes = sizeBytes;
     let fileBytes = referencedBytes;
     if (needsLargerQuota(sizeBytes, referencedBytes)) {
-      const [{ measured }, atMs] = [entry, performance.now()];
-      if (measured !== undefined) {
-        const changeBytes = Math.abs(referencedBytes - measured.referencedBytes);
-        const isDue = changeBytes >= sizeBytes / 100 || (changeBytes > 0 && atMs - measured.atMs >= remeasureMs);
-        if (!isDue || atMs < measured.nextAtMs) return undefined;
+      const [{ lastMeasurement }, atMs] = [entry, performance.now()];
+      if (lastMeasurement !== undefined) {
+        const changeBytes = Math.abs(referencedBytes - lastMeasurement.referencedBytes);
+        const isDue = changeBytes >= sizeBytes / 100 || (changeBytes > 0 && atMs - lastMeasurement.atMs >= remeasureMs);
+        if (!isDue || atMs < lastMeasurement.nextAtMs) return undefined;
       }
       try {
         fileBytes = await fileBytesOf(path);
       } finally {
-        entry.measured = {
+        entry.lastMeasurement = {
           referencedBytes,
           atMs,
           nextAtMs: atMs + (performance.now() - atMs) / maxMeasuringTimeFraction,
         };
       }
-    } else entry.measured = undefined;
+    } else entry.lastMeasurement = undefined;
     const { quotaBytes, overheadBytes } = planQuota({ sizeBytes, referencedBytes, fileBytes });
     entry.overheadBytes = overheadBytes;
     if (quotaBytes === entry.quotaBytes) return undefined;
@@ -114,16 +114,16 @@ export class VolumeQuotas {
   async #read(volume: string, path: string): Promise<{ entry: QuotaState; referencedBytes: number }> {
     let entry = this.#entries.get(volume);
     if (entry === undefined) {
-      const [{ number }, { limitBytes }] = [await showSubvolume(path), await showQuota(path)];
+      const [{ id }, { limitBytes }] = [await showSubvolume(path), await showQuota(path)];
       entry = this.#entries.get(volume) ?? {
-        subvolume: number,
+        subvolumeId: id,
         sizeBytes: undefined,
         quotaBytes: limitBytes,
         overheadBytes: 0,
       };
       this.#entries.set(volume, entry);
     }
-    const sysfsBytes = await this.#counters().referencedBytes(entry.subvolume);
+    const sysfsBytes = await this.#counters().referencedBytes(entry.subvolumeId);
     return { entry, referencedBytes: sysfsBytes ?? (await showQuota(path)).usedBytes };
   }
 }

@@ -69,7 +69,7 @@ function nodeWithBackup(saved: Tree, changes: Partial<RestoreFiles> = {}, option
         return entry;
       },
     },
-    ownDirectories: async () => [`${testRoot}/wherry`],
+    protectedDirectories: async () => [`${testRoot}/wherry`],
     findUse: async () => ({ podUids: [] }),
     isHeld: async () => true,
     ...{ clock: realClock, random: new SeededRandom(1), log, ...options },

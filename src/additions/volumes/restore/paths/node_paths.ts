@@ -38,7 +38,7 @@ export interface NodePathsOptions {
   readonly files: RestoreFiles;
   readonly trash: Pick<Trash, "put" | "list">;
   /** Wherry's and Docker's own directories. A restore writes nothing inside them. */
-  readonly ownDirectories: () => Promise<readonly string[]>;
+  readonly protectedDirectories: () => Promise<readonly string[]>;
   /** Finds the pods that use the path. `running` names one that may be running. */
   readonly findUse: (path: string) => Promise<{ podUids: string[]; running?: string | undefined }>;
   /** Whether the path has a hold, which keeps pods that use it from starting during a restore. */
@@ -224,8 +224,8 @@ export class NodePaths {
 
   /** Lists the existing entries that the restore must preserve, relative to `target`. */
   async #preservedEntries(target: string, { excludes = [], keep = [] }: PathScope): Promise<string[]> {
-    const { files, ownDirectories } = this.#options;
-    const listedPaths = [...keep, ...(await ownDirectories())].filter((path) => path.startsWith("/"));
+    const { files, protectedDirectories } = this.#options;
+    const listedPaths = [...keep, ...(await protectedDirectories())].filter((path) => path.startsWith("/"));
     const protectedPaths = [
       ...(await Promise.all(listedPaths.map((path) => files.resolve(path)))),
       ...(await files.mountsBelow(target)),
@@ -244,7 +244,7 @@ export class NodePaths {
 
   /** Resolves symbolic links in the path. Throws if a restore must not write there. */
   async #resolve(path: string): Promise<string> {
-    const { files, nodeName, ownDirectories } = this.#options;
+    const { files, nodeName, protectedDirectories } = this.#options;
     const target = await files.resolve(path);
     const unsafePathError = (why: string) => {
       const subject = target === path ? "it" : `it resolves to ${target}, which`;
@@ -252,9 +252,9 @@ export class NodePaths {
       return nothingChangedError(`cannot restore ${path} on node ${nodeName}: ${subject} ${why}. ${advice}`, 403);
     };
     if (isSystemPath(path) || isSystemPath(target)) throw unsafePathError("is part of the host's system");
-    for (const ownDirectory of await ownDirectories())
-      if (isWithin(target, await files.resolve(ownDirectory)))
-        throw unsafePathError(`is in ${ownDirectory}, which belongs to Wherry or Docker`);
+    for (const protectedDirectory of await protectedDirectories())
+      if (isWithin(target, await files.resolve(protectedDirectory)))
+        throw unsafePathError(`is in ${protectedDirectory}, which belongs to Wherry or Docker`);
     if (target.split("/").includes(workDirectoryName)) throw unsafePathError("is in the work directory of a restore");
     return target;
   }

@@ -23,7 +23,7 @@ export type PathTarget = NodePath & PathScope & { readonly namespace: string };
 export type PathRestore = PathTarget &
   PathSource & {
     /** The command that finishes this restore if it is interrupted. */
-    readonly finish: string;
+    readonly finishCommand: string;
     /** The path's ID in the inventory of backed-up data. */
     readonly itemId: string;
     /** An ID that links the trash entries of all data that this restore replaces. */
@@ -39,12 +39,12 @@ export type PathRestore = PathTarget &
 export interface StagedPath {
   readonly bytes: number;
   /** Puts a hold on the path. Returns true if the hold is new, or false if an interrupted restore had left one. */
-  hold(): Promise<boolean>;
+  takeHold(): Promise<boolean>;
   /** Stops the pods that use the path. */
-  stop(): Promise<void>;
+  stopPods(): Promise<void>;
   commit(): Promise<{ readonly trashPath?: string | undefined }>;
   discard(): Promise<void>;
-  release(): Promise<void>;
+  releaseHold(): Promise<void>;
 }
 
 /**
@@ -64,7 +64,7 @@ export async function stagePath(
   { signal, onProgress, report }: RestoreListener,
 ): Promise<StagedPath> {
   const { client, caller, clock } = cluster;
-  const { nodeName, path, excludes, keep, finish, itemId, namespace, group, replacement, force } = request;
+  const { nodeName, path, excludes, keep, finishCommand, itemId, namespace, group, replacement, force } = request;
   const isUndelete = "trashId" in request;
   const source = isUndelete
     ? { trashId: request.trashId }
@@ -74,22 +74,22 @@ export async function stagePath(
   let podUids: readonly string[] | undefined;
   return {
     bytes,
-    async hold() {
+    async takeHold() {
       let isNewHold = false;
       const reason = `its data is being restored from ${isUndelete ? "the trash" : "a backup"}`;
       const data = { ...(request.isNew && { isNew: "true" }), ...(group && !isUndelete && { runId: group }) };
-      const newHold = { version: 1, operation: restoreOperation, path, reason, finish, data } as const;
+      const newHold = { version: 1, operation: restoreOperation, path, reason, finish: finishCommand, data } as const;
       // Take over any earlier restore's hold, because every restore replaces the entire path.
       await updatePathHold(client, request, (existingHold) => {
         isNewHold = existingHold === undefined;
         return { ...newHold, since: existingHold?.since ?? rfc3339(clock.now()), pods: existingHold?.pods };
       });
       // Record which pods use the path now. Restoring another volume of the same workload may re-create them before
-      // `stop` is called, and the new pods need not be stopped.
+      // `stopPods` is called, and the new pods need not be stopped.
       podUids = (await caller.call(nodeName, hostPathUse, { path }).catch(() => undefined))?.podUids;
       return isNewHold;
     },
-    stop: () => stopPathPods(cluster, request, { signal, report, force, podUids }),
+    stopPods: () => stopPathPods(cluster, request, { signal, report, force, podUids }),
     async commit() {
       const commitRequest = { path, stageId, itemId, namespace, group, replacement };
       const [trashPath, ...laterTrashPaths] = (await caller.call(nodeName, commitHostPath, commitRequest)).trashPaths;
@@ -100,6 +100,6 @@ export async function stagePath(
     async discard() {
       await caller.call(nodeName, discardHostPath, { path, stageId });
     },
-    release: () => releasePathHold(cluster, request),
+    releaseHold: () => releasePathHold(cluster, request),
   };
 }

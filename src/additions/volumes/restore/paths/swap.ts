@@ -19,7 +19,7 @@ export interface DirectorySwap {
 }
 
 /**
- * Plans the replacement without changing anything. `kept` lists the entries to preserve, relative to `target`. `staged`
+ * Plans the replacement without changing anything. `preservedEntries` are relative to `target`. `staged`
  * is the directory with the restored data. If it is undefined, the plan only lists what a restore would replace. In the
  * result, parents come before their children.
  */
@@ -27,11 +27,13 @@ export async function planSwap(
   files: RestoreFiles,
   target: string,
   staged: string | undefined,
-  kept: readonly string[],
+  preservedEntries: readonly string[],
 ): Promise<DirectorySwap[]> {
-  const parents = kept.flatMap((path) => path.split("/").map((_, depth, parts) => ["", ...parts.slice(0, depth)]));
+  const parents = preservedEntries.flatMap((path) =>
+    path.split("/").map((_, depth, parts) => ["", ...parts.slice(0, depth)]),
+  );
   const suffixes = [...new Set(["", ...parents.map((parts) => parts.join("/"))])].sort();
-  const preserved = new Set([...suffixes, ...kept.map((path) => `/${path}`)]);
+  const preserved = new Set([...suffixes, ...preservedEntries.map((path) => `/${path}`)]);
   const swaps: DirectorySwap[] = [];
   for (const suffix of suffixes) {
     const kind = staged === undefined ? undefined : await files.kindOf(staged + suffix);
@@ -49,12 +51,17 @@ export async function planSwap(
   return swaps;
 }
 
-/** Moves the entries that are replaced to the same relative paths below the new directory `aside`. */
-export async function moveOut(files: RestoreFiles, swaps: readonly DirectorySwap[], target: string, aside: string) {
+/** Moves the entries that are replaced to the same relative paths below `replacedDirectory`. */
+export async function moveOut(
+  files: RestoreFiles,
+  swaps: readonly DirectorySwap[],
+  target: string,
+  replacedDirectory: string,
+) {
   for (const { suffix, outgoing } of swaps) {
-    await files.makeDirectory(aside + suffix);
-    await files.copyAttributes(target + suffix, aside + suffix);
-    await files.renameEntries(target + suffix, aside + suffix, outgoing);
+    await files.makeDirectory(replacedDirectory + suffix);
+    await files.copyAttributes(target + suffix, replacedDirectory + suffix);
+    await files.renameEntries(target + suffix, replacedDirectory + suffix, outgoing);
   }
   await files.sync(target);
 }

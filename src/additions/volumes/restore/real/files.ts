@@ -86,7 +86,7 @@ export const realRestoreFiles: RestoreFiles = {
   copyAttributes,
   linkTree: (from, to) => runCommand("cp", ["--archive", "--link", "--no-target-directory", "--", from, to]),
 
-  async shareTree(from, to) {
+  async linkOrCopyTree(from, to) {
     try {
       // Link a single file directly instead of running cp, because an exclude pattern can match thousands of files.
       if ((await lstat(encodePath(from))).isFile()) await link(encodePath(from), encodePath(to));

@@ -14,7 +14,7 @@ import { readCopyStatus, type StatusReader } from "../replication/copy_status.ts
 import { type Copy, copiesOf } from "../replication/snapshot_names.ts";
 import type { Pool } from "./pool.ts";
 
-export interface ReleaseOptions extends StatusReader {
+export interface CopyDeletionOptions extends StatusReader {
   readonly client: Client;
   readonly log: Log;
   readonly volumes: Informer<PersistentVolume>;
@@ -38,7 +38,7 @@ const isSettled = ({ state, requested }: ReplicaRecord) =>
   requested === undefined && ["Alone", "Copying", "Protected", "Behind"].includes(state);
 
 /** Deletes replication snapshots of at most one volume. Returns whether it deleted any. */
-export async function releaseCopy(options: ReleaseOptions, minBytes: number): Promise<boolean> {
+export async function deleteRedundantCopy(options: CopyDeletionOptions, minBytes: number): Promise<boolean> {
   const { pool, volumes, nodeName, log } = options;
   const candidates: Candidate[] = [];
   const logFailure = (volume: string) => (error: unknown) =>
@@ -61,7 +61,7 @@ export async function releaseCopy(options: ReleaseOptions, minBytes: number): Pr
   return false;
 }
 
-async function candidateOf({ pool, nodeName }: ReleaseOptions, volume: string, record: ReplicaRecord) {
+async function candidateOf({ pool, nodeName }: CopyDeletionOptions, volume: string, record: ReplicaRecord) {
   const copies = await copiesOf(pool, volume);
   const isHolder = record.holder === nodeName;
   const measuredCopy = isHolder ? copies[0] : copies.at(-1);
@@ -74,7 +74,7 @@ async function candidateOf({ pool, nodeName }: ReleaseOptions, volume: string, r
  * Deletes one replication snapshot of a volume that this node serves. While replication is stalled, these snapshots
  * grow, because they retain every block that the pods overwrite.
  */
-async function deleteHolderSnapshot({ pool, clock, log }: ReleaseOptions, candidate: Candidate, minBytes: number) {
+async function deleteHolderSnapshot({ pool, clock, log }: CopyDeletionOptions, candidate: Candidate, minBytes: number) {
   const { volume, record, copies, bytes } = candidate;
   if (record.state === "Protected" && record.copiedAt === undefined) return false;
   // Delete the newest snapshot first, because the oldest one is the base for the next incremental transfer. Also, the
@@ -88,7 +88,11 @@ async function deleteHolderSnapshot({ pool, clock, log }: ReleaseOptions, candid
 }
 
 /** Deletes this node's standby copy of a volume. Returns whether it did. */
-async function deleteStandbyCopy(options: ReleaseOptions, candidate: Candidate, minBytes: number): Promise<boolean> {
+async function deleteStandbyCopy(
+  options: CopyDeletionOptions,
+  candidate: Candidate,
+  minBytes: number,
+): Promise<boolean> {
   const { client, clock, pool, log, nodeName } = options;
   const { volume, record, copies, bytes } = candidate;
   if (bytes < minBytes) return false;

@@ -16,22 +16,22 @@ import {
   LocalImage,
   type SaveRequest,
   type SaveResult,
-  Transfer,
+  TransferReport,
   VolumeJob,
 } from "./operations.ts";
 import { hasDumpCommand, podName } from "./pod_settings.ts";
 import { Repository } from "./repository.ts";
 import { Consistency, snapshotsOfBackup } from "./tags.ts";
 
-const EarlierRequest = z.object({
+const LegacyRequest = z.object({
   repository: Repository,
   backup: z.string(),
   volumes: z.array(VolumeJob.omit({ kind: true, item: true, title: true })),
   images: z.array(LocalImage),
 });
-export type EarlierRequest = z.infer<typeof EarlierRequest>;
+export type LegacyRequest = z.infer<typeof LegacyRequest>;
 
-const EarlierResult = z.object({
+const LegacyResult = z.object({
   /** "command" is the result of a pod's post-backup command. */
   kind: z.enum(["volume", "dump", "image", "command", "node"]),
   /** The PersistentVolume's name, the pod's "NAMESPACE/NAME" or the image's tag. */
@@ -41,24 +41,24 @@ const EarlierResult = z.object({
   problem: z.string().optional(),
   frozenMs: z.number().optional(),
 });
-export type EarlierResult = z.infer<typeof EarlierResult>;
+export type LegacyResult = z.infer<typeof LegacyResult>;
 
-const EarlierProgress = z.union([z.object({ finished: EarlierResult }), Transfer]);
-export type EarlierProgress = z.infer<typeof EarlierProgress>;
+const LegacyProgress = z.union([z.object({ finished: LegacyResult }), TransferReport]);
+export type LegacyProgress = z.infer<typeof LegacyProgress>;
 
-export const earlierBackupOperation: Operation<EarlierRequest, EarlierResult[], EarlierProgress> = {
+export const legacyBackupOperation: Operation<LegacyRequest, LegacyResult[], LegacyProgress> = {
   name: "backup",
   allowed: "admins",
-  request: EarlierRequest,
-  result: z.array(EarlierResult),
-  progress: EarlierProgress,
+  request: LegacyRequest,
+  result: z.array(LegacyResult),
+  progress: LegacyProgress,
 };
 
 const volumesOf = ({ groups }: Jobs) => groups.flatMap(({ members }) => members.filter((job) => job.kind === "volume"));
 
 /** Maps each job's item ID to the kind and name that an earlier release uses for it. */
-export function earlierNames(jobs: Jobs): Map<string, Pick<EarlierResult, "kind" | "name" | "claim">> {
-  return new Map<string, Pick<EarlierResult, "kind" | "name" | "claim">>([
+export function legacyNamesByItem(jobs: Jobs): Map<string, Pick<LegacyResult, "kind" | "name" | "claim">> {
+  return new Map<string, Pick<LegacyResult, "kind" | "name" | "claim">>([
     ...volumesOf(jobs).map(({ item, volume, claim }) => [item, { kind: "volume", name: volume, claim }] as const),
     ...jobs.dumps.map(({ item, pod }) => [item, { kind: "dump", name: pod }] as const),
     ...jobs.images.map(({ item, image }) => [item, { kind: "image", name: image }] as const),
@@ -68,7 +68,7 @@ export function earlierNames(jobs: Jobs): Map<string, Pick<EarlierResult, "kind"
 /**
  * Converts a request from an earlier release into backup jobs. The request has no item IDs, so they are made up here.
  */
-export function jobsOfEarlierRequest({ volumes, images }: EarlierRequest, pods: readonly Observed<Pod>[]): Jobs {
+export function jobsOfLegacyRequest({ volumes, images }: LegacyRequest, pods: readonly Observed<Pod>[]): Jobs {
   let groups = volumes.map((job): VolumeJob[] => [
     { ...job, kind: "volume", item: `volume/${job.volume}`, title: `volume ${job.claim ?? job.volume}` },
   ]);
@@ -89,32 +89,32 @@ export function jobsOfEarlierRequest({ volumes, images }: EarlierRequest, pods: 
 }
 
 /** Runs the jobs on a node that has an earlier release, and returns a result for every job. */
-export async function saveOnEarlierNode(
+export async function saveOnLegacyNode(
   caller: NodeCaller,
   node: string,
   request: SaveRequest,
-  { signal, onProgress }: { readonly signal: AbortSignal; readonly onProgress: (progress: Transfer) => void },
+  { signal, onProgress }: { readonly signal: AbortSignal; readonly onProgress: (progress: TransferReport) => void },
 ): Promise<SaveResult> {
   const { repository, backup, groups, images } = request;
-  const partialResults: EarlierResult[] = [];
+  const partialResults: LegacyResult[] = [];
   let failure = `node ${node} did not save it: back up again`;
   const recordFailure = (error: unknown) => {
     signal.throwIfAborted();
     failure = describeError(error);
   };
-  const earlierRequest = { repository, backup, volumes: volumesOf(request), images };
-  const handleProgress = (progress: EarlierProgress) =>
+  const legacyRequest = { repository, backup, volumes: volumesOf(request), images };
+  const handleProgress = (progress: LegacyProgress) =>
     "finished" in progress ? void partialResults.push(progress.finished) : onProgress(progress);
   const nodeResults =
     (await caller
-      .call(node, earlierBackupOperation, earlierRequest, { signal, onProgress: handleProgress })
+      .call(node, legacyBackupOperation, legacyRequest, { signal, onProgress: handleProgress })
       .catch(recordFailure)) ?? partialResults;
   // An earlier release does not return snapshot IDs, so look them up in the repository.
   const listedSnapshots = nodeResults.some(({ saved }) => saved !== undefined)
     ? await caller.call(node, listSnapshots, { repository }, { signal }).catch(recordFailure)
     : [];
   const snapshots = snapshotsOfBackup(listedSnapshots ?? [], backup).filter(({ label }) => label.node === node);
-  const results = [...earlierNames(request)].map(([item, { kind, name }]): JobResult => {
+  const results = [...legacyNamesByItem(request)].map(([item, { kind, name }]): JobResult => {
     const { saved, problem, frozenMs } = nodeResults.find((one) => one.kind === kind && one.name === name) ?? {};
     const snapshotId = snapshots.find(({ label, tags }) => {
       return label.kind === kind && tags.includes(`${kind === "dump" ? "pod" : kind}=${name}`);

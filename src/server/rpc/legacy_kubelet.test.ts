@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { type WebSocketClientConnection, WebSocketRejected } from "../../env/http.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
-import { earlierKubelet } from "./earlier_kubelet.ts";
+import { legacyKubeletClient } from "./legacy_kubelet.ts";
 
 const pod = { namespace: "default", name: "web", uid: "u" };
 const execRequest = {
@@ -30,7 +30,7 @@ function fakeServer(frames: readonly Uint8Array[], respond: () => Response = () 
     close: () => undefined,
     closed: Promise.resolve({ code: 1000, reason: "" }),
   };
-  const link = earlierKubelet({
+  const link = legacyKubeletClient({
     nodeName: "n2",
     server: "https://192.0.2.8:6443",
     tls: async () => ({}),
@@ -106,7 +106,7 @@ test("connection failures become 503 errors, and API errors keep their message",
   const refuseConnection = () => Promise.reject(new Error("dial tcp 192.0.2.8:6443: connect: connection refused"));
   const body = JSON.stringify({ kind: "Status", reason: "BadRequest", message: "no such container", code: 400 });
   const options = { nodeName: "n2", server: "https://192.0.2.8:6443", tls: async () => ({}) };
-  const link = earlierKubelet({
+  const link = legacyKubeletClient({
     ...options,
     httpClient: { fetch: refuseConnection },
     webSocketClient: { connect: (url) => Promise.reject(new WebSocketRejected(url, 400, body)) },

@@ -9,10 +9,10 @@ import type { Random } from "../../../env/random.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
 import type { Destination } from "../../backup/destination.ts";
 import type { VolumeCluster } from "../cluster.ts";
-import { type Survey, surveyOperation } from "./operations.ts";
+import { type PreflightResult, preflightOperation } from "./operations.ts";
 import { writeSmallFile } from "./repository.ts";
 
-export interface SurveyOptions extends VolumeCluster {
+export interface PreflightOptions extends VolumeCluster {
   readonly random: Random;
   readonly destination: Destination;
   readonly signal: AbortSignal;
@@ -21,36 +21,38 @@ export interface SurveyOptions extends VolumeCluster {
 }
 
 /** The reason why a node cannot back up anything. */
-export interface Obstacle {
+export interface NodeProblem {
   readonly problem: string;
   /** True if the node lacks restic or cannot access the destination. */
   readonly needsSetup: boolean;
 }
 
-export interface SurveyedNode {
+export interface CheckedNode {
   readonly name: string;
   /** The node's response, if it responded. */
-  readonly found?: Survey | undefined;
-  readonly obstacle?: Obstacle | undefined;
+  readonly response?: PreflightResult | undefined;
+  readonly nodeProblem?: NodeProblem | undefined;
   /** Why the node's images are unknown. */
   readonly imageProblem?: string | undefined;
 }
 
 /** The timeout for a node's response. Without it, a hung file system would also block the backup of the API objects. */
-const surveyTimeoutMs = 60_000;
+const preflightTimeoutMs = 60_000;
 
-export async function surveyNode(options: SurveyOptions, name: string, images: string[]): Promise<SurveyedNode> {
+export async function checkNode(options: PreflightOptions, name: string, images: string[]): Promise<CheckedNode> {
   const { clock, signal, nodeWaitMs = 0 } = options;
   for (const deadlineMs = clock.monotonicMs() + nodeWaitMs; ; await sleep(clock, 5000, signal)) {
-    const withImages = await requestSurvey(options, name, images);
+    const withImages = await requestPreflight(options, name, images);
     // Return on success, or if the node needs setup. Other failures may be temporary.
-    if (withImages.obstacle?.needsSetup !== false) return withImages;
+    if (withImages.nodeProblem?.needsSetup !== false) return withImages;
     // Retry without images. On a node with an older Wherry release, one bad image fails the whole request, which must
     // not prevent the volumes from being saved.
-    const withoutImages = images.length === 0 ? withImages : await requestSurvey(options, name, []);
-    if (withoutImages.obstacle?.needsSetup === false && clock.monotonicMs() < deadlineMs) continue;
-    const retried = withoutImages.found === undefined ? withImages : await requestSurvey(options, name, images);
-    return retried.found === undefined ? { ...withoutImages, imageProblem: withImages.obstacle.problem } : retried;
+    const withoutImages = images.length === 0 ? withImages : await requestPreflight(options, name, []);
+    if (withoutImages.nodeProblem?.needsSetup === false && clock.monotonicMs() < deadlineMs) continue;
+    const retried = withoutImages.response === undefined ? withImages : await requestPreflight(options, name, images);
+    return retried.response === undefined
+      ? { ...withoutImages, imageProblem: withImages.nodeProblem.problem }
+      : retried;
   }
 }
 
@@ -58,51 +60,53 @@ export async function surveyNode(options: SurveyOptions, name: string, images: s
  * Checks that each node can see the destination directory, and returns the problems by node name. The nodes look for a
  * temporary probe file, because the backup's archive is written only after this check.
  */
-export async function checkSharedDirectory(options: SurveyOptions, nodes: readonly string[], directory: string) {
+export async function checkSharedDirectory(options: PreflightOptions, nodes: readonly string[], directory: string) {
   const { destination, random } = options;
-  const obstacles = new Map<string, Obstacle>();
-  if (!directory.startsWith("/") || nodes.length === 0) return obstacles;
+  const nodeProblems = new Map<string, NodeProblem>();
+  if (!directory.startsWith("/") || nodes.length === 0) return nodeProblems;
   const probe = `.wherry-probe-${Buffer.from(random.bytes(8)).toString("hex")}`;
   await writeSmallFile(destination, probe, Buffer.alloc(0));
   try {
-    const surveys = await Promise.all(nodes.map((node) => requestSurvey(options, node, [], `${directory}/${probe}`)));
-    for (const { name, found, obstacle } of surveys) {
-      if (found?.hasFile === false)
-        obstacles.set(name, { problem: describeUnshared(name, directory), needsSetup: true });
-      else if (obstacle !== undefined) obstacles.set(name, obstacle);
+    const checkedNodes = await Promise.all(
+      nodes.map((node) => requestPreflight(options, node, [], `${directory}/${probe}`)),
+    );
+    for (const { name, response, nodeProblem } of checkedNodes) {
+      if (response?.hasFile === false)
+        nodeProblems.set(name, { problem: describeUnsharedDirectory(name, directory), needsSetup: true });
+      else if (nodeProblem !== undefined) nodeProblems.set(name, nodeProblem);
     }
-    return obstacles;
+    return nodeProblems;
   } finally {
     await destination.remove(probe);
   }
 }
 
-export function describeUnshared(node: string, directory: string): string {
+export function describeUnsharedDirectory(node: string, directory: string): string {
   const advice = "mount the same share at that path on every node, or back up to an S3 bucket";
   return `node ${node} does not see the directory ${directory} that has the archive: ${advice}`;
 }
 
-async function requestSurvey(
-  options: SurveyOptions,
+async function requestPreflight(
+  options: PreflightOptions,
   name: string,
   images: string[],
   file?: string,
-): Promise<SurveyedNode> {
+): Promise<CheckedNode> {
   const { caller, clock, signal } = options;
-  const timeout = abortAfter(clock, surveyTimeoutMs);
+  const timeout = abortAfter(clock, preflightTimeoutMs);
   try {
     const callOptions = { signal: AbortSignal.any([signal, timeout.signal]) };
-    const found = await caller.call(name, surveyOperation, { images, file }, callOptions);
-    if (found.resticProblem === undefined) return { name, found };
-    return { name, found, obstacle: { problem: `on node ${name}, ${found.resticProblem}`, needsSetup: true } };
+    const response = await caller.call(name, preflightOperation, { images, file }, callOptions);
+    if (response.resticProblem === undefined) return { name, response };
+    return { name, response, nodeProblem: { problem: `on node ${name}, ${response.resticProblem}`, needsSetup: true } };
   } catch (error) {
     signal.throwIfAborted();
     const problem = timeout.signal.aborted
-      ? `node ${name} did not respond within ${surveyTimeoutMs / 1000}s`
+      ? `node ${name} did not respond within ${preflightTimeoutMs / 1000}s`
       : describeError(error);
     // An older Wherry release does not have this API route.
     const needsSetup = error instanceof StatusError && (error.code === 501 || error.code === 404);
-    return { name, obstacle: { problem, needsSetup } };
+    return { name, nodeProblem: { problem, needsSetup } };
   } finally {
     timeout.cancel();
   }

@@ -25,7 +25,7 @@ import { podKind } from "../../kinds/core/pod.ts";
 import { readStatus } from "../../kinds/meta/read_status.ts";
 import { badRequest, StatusError } from "../../kinds/meta/status_error.ts";
 import type { Dialer } from "../../node/host.ts";
-import { earlierKubelet } from "./earlier_kubelet.ts";
+import { legacyKubeletClient } from "./legacy_kubelet.ts";
 import { type NodeLink, nodeUnreachableError, type ServerAddress } from "./node_link.ts";
 import {
   adoptEncryptionKeys,
@@ -36,7 +36,7 @@ import {
   readSourceChecks,
 } from "./server_operations.ts";
 
-export interface EarlierServersOptions extends Pick<Env, "clock" | "httpClient"> {
+export interface LegacyServerOptions extends Pick<Env, "clock" | "httpClient"> {
   readonly nodeName: string;
   readonly ca: KeyPair;
   readonly pki: Pick<Pki, "issue">;
@@ -56,11 +56,11 @@ const renewAfterMs = 600_000;
 const dialTimeoutMs = 10_000;
 const maxStatusBytes = 64 * 1024;
 
-export class EarlierServers {
-  readonly #options: EarlierServersOptions;
+export class LegacyServerClient {
+  readonly #options: LegacyServerOptions;
   #certificate: { readonly tls: ClientTls; readonly issuedMs: number } | undefined;
 
-  constructor(options: EarlierServersOptions) {
+  constructor(options: LegacyServerOptions) {
     this.#options = options;
   }
 
@@ -76,7 +76,7 @@ export class EarlierServers {
           ? legacyOperations.open(request)
           : this.#forward(server, request);
       },
-      kubelet: earlierKubelet({ nodeName, server: server.url, httpClient, webSocketClient, tls, connect }),
+      kubelet: legacyKubeletClient({ nodeName, server: server.url, httpClient, webSocketClient, tls, connect }),
     };
   }
 

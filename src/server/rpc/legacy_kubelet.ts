@@ -19,7 +19,7 @@ import { readStatus } from "../../kinds/meta/read_status.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import { isRecord } from "../../lib/record.ts";
 
-export interface EarlierKubeletOptions {
+export interface LegacyKubeletOptions {
   readonly nodeName: string;
   readonly httpClient: HttpClient;
   readonly webSocketClient: WebSocketClient;
@@ -38,7 +38,7 @@ const channel = { stdin: 0, stdout: 1, stderr: 2, error: 3, resize: 4, close: 25
  * Returns a client for another node's kubelet, which is reached through the Kubernetes API of a server that runs an
  * earlier release. StatusErrors from that API are rethrown unchanged.
  */
-export function earlierKubelet(options: EarlierKubeletOptions): KubeletLink {
+export function legacyKubeletClient(options: LegacyKubeletOptions): KubeletLink {
   const { server, tls } = options;
   const urlOf = (pod: PodRef, subresource: string, query: readonly (readonly [string, string])[]) => {
     const path = `/api/v1/namespaces/${encodeURIComponent(pod.namespace)}/pods/${encodeURIComponent(pod.name)}/${subresource}`;
