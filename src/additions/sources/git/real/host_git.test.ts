@@ -70,7 +70,7 @@ describe.skipIf(Bun.which("git") === null)("with an HTTPS server (needs git)", (
     directory = await mkdtemp(join(tmpdir(), "wherry-host-git-"));
     await runLocalGit("init", "--quiet", "--initial-branch=main");
     await writeFile(join(directory, "run.sh"), "first", { mode: 0o755 });
-    await writeFile(join(directory, "noise"), randomBytes(200_000));
+    await writeFile(join(directory, "noise"), randomBytes(300_000));
     await runLocalGit("add", ".");
     await runLocalGit("commit", "--quiet", "--message", "First \u001b[31mred");
     await runLocalGit("tag", "--annotate", "--message", "Release", "v1");
@@ -99,12 +99,14 @@ describe.skipIf(Bun.which("git") === null)("with an HTTPS server (needs git)", (
     );
     const ref = await git.resolve(remote(".git"), "v1", signal);
     expect(ref).toEqual({ name: "refs/tags/v1", commitId: await runLocalGit("rev-parse", "main~1") });
-    await git.fetch(remote(".git"), ref, signal, async ({ commit, entries, readBlobs }) => {
+    await git.fetch(remote(".git"), ref, signal, async ({ commit, entries, readBlobs, streamBlob }) => {
       expect(commit).toMatchObject({ id: ref.commitId, subject: "First [31mred", author: "Ada" });
       const script = entries.get("run.sh");
       expect(script).toMatchObject({ type: "file", size: 5, isExecutable: true });
       const blobs = await readBlobs([...entries.values()]);
       expect(new TextDecoder().decode(blobs.get(script?.id ?? ""))).toBe("first");
+      for (const [path, entry] of entries)
+        expect(Buffer.concat(await Array.fromAsync(streamBlob(entry)))).toEqual(readFileSync(join(directory, path)));
     });
   }, 30_000);
 
