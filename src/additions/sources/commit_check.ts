@@ -8,10 +8,11 @@ import { deploymentIdOf } from "../deploy/plan/comparison.ts";
 import { type Hazard, hazardText } from "../deploy/plan/hazard.ts";
 import type { Preview } from "../deploy/preview.ts";
 import type { DeploymentId } from "../deploy/record/record.ts";
+import type { SavedSettings } from "../deploy/saved_settings.ts";
 import { appliedObjects } from "./inventory.ts";
 import { SourceError } from "./source_error.ts";
 import { objectText } from "./source_text.ts";
-import type { StoredSource } from "./stored_source.ts";
+import type { Definition, StoredSource } from "./stored_source.ts";
 
 export class NeedsApproval extends SourceError {
   /**
@@ -78,4 +79,30 @@ export function unrecordedOwnerHazards(bundle: Bundle, others: readonly StoredSo
     const message = `${objectText(conflictingObject, "")} belongs to the Git source ${name}, and would be overwritten`;
     return [{ id: `owner:source:${name}`, kind: "owner", message, remedy: "Use another namespace in the files" }];
   });
+}
+
+/**
+ * Returns a hazard if a new source lacks settings that `wherry deploy` has saved for its project. They are not copied,
+ * because any editor of the namespace can change them, and the source may have more rights than an editor.
+ */
+export function droppedSettingsHazards(
+  { project }: Bundle,
+  saved: SavedSettings | undefined,
+  { spec, variables }: Pick<Definition, "spec" | "variables">,
+): Hazard[] {
+  if (saved === undefined) return [];
+  const flags = [
+    ...(["host", "tls", "port"] as const).flatMap((key) =>
+      saved[key] !== undefined && saved[key] !== "auto" && spec[key] === undefined ? `--${key}` : [],
+    ),
+    ...(saved.profiles?.length && spec.profiles.length === 0 ? ["--profile"] : []),
+    ...Object.keys(saved.variables).flatMap((name) => (Object.hasOwn(variables, name) ? [] : `-e ${name}`)),
+  ];
+  if (flags.length === 0) return [];
+  const list = flags
+    .join(", ")
+    .replace(/\p{Cc}/gu, "")
+    .slice(0, 1000);
+  const message = `${project} would lose these settings of wherry deploy: ${list}`;
+  return [{ id: `blank:settings:${project}`, kind: "blank", message, remedy: "Give the source the same settings" }];
 }

@@ -9,7 +9,9 @@ import { secretKind } from "../../kinds/core/secret.ts";
 import { isAlreadyExists, isNotFound, StatusError } from "../../kinds/meta/status_error.ts";
 import { equalJson } from "../../lib/json/fields.ts";
 import { preview } from "../deploy/preview.ts";
+import { readSettings } from "../deploy/saved_settings.ts";
 import {
+  droppedSettingsHazards,
   NeedsApproval,
   requireConfirmed,
   requireNoProblems,
@@ -282,8 +284,12 @@ export class SourceService {
       const statuses = others.map(({ status }) => status);
       const previous = previousObjects(source?.status.objects ?? [], statuses);
       const previewResult = await preview(attempt, bundle, { previous, prunes: draft.spec.prune, allow });
+      const isNewProject = source === undefined && project !== undefined;
+      const saved = isNewProject ? await readSettings(attempt.api, { name: project, namespace }) : undefined;
       const sourceHazards =
-        source === undefined ? unrecordedOwnerHazards(bundle, others) : switchHazards(source.status.deployment, bundle);
+        source === undefined
+          ? [...unrecordedOwnerHazards(bundle, others), ...droppedSettingsHazards(bundle, saved, draft)]
+          : switchHazards(source.status.deployment, bundle);
       requireNoProblems(previewResult, sourceHazards);
       // A settings change that does not affect the deployed objects ignores the commit's hazards. It needs no
       // confirmation of them, and does not confirm them.

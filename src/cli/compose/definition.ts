@@ -5,11 +5,11 @@ import type { BuiltImages } from "../../additions/compose/context.ts";
 import { parseEnvFile } from "../../additions/compose/env_file.ts";
 import { normalisedProjectName } from "../../additions/compose/namespace.ts";
 import { type Project, type ProjectOptions, readProject, type Source } from "../../additions/compose/project.ts";
+import type { SavedSettings } from "../../additions/deploy/saved_settings.ts";
 import type { Cli } from "../cli.ts";
 import { absolutePath, directoryOf } from "../path.ts";
 import { projectFiles } from "./files.ts";
 import type { ProjectFlags } from "./project_flags.ts";
-import type { SavedSettings } from "./saved_settings.ts";
 
 /** The default names of the main Compose file and the override file. For each, the first name that exists is used. */
 export const defaultNames = ["compose.yaml", "compose.yml", "docker-compose.yml", "docker-compose.yaml"];

@@ -14,6 +14,7 @@ import type { Manifest } from "../../additions/deploy/manifest.ts";
 import { belongsToAny } from "../../additions/deploy/plan/usage.ts";
 import { type Preview, preview } from "../../additions/deploy/preview.ts";
 import { isWorkload } from "../../additions/deploy/record/workloads.ts";
+import { settingsSecret } from "../../additions/deploy/saved_settings.ts";
 import { resourcePath } from "../../client/rest/api_connection.ts";
 import { readList } from "../../client/rest/object.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
@@ -28,7 +29,6 @@ import { checkPreview, reportConfirmed, withHazardHints } from "./hazards.ts";
 import { releaseHeldPorts } from "./held_ports.ts";
 import { checkNotWrittenByDocker } from "./import/docker_project.ts";
 import { checkNoImportInProgress } from "./import/record.ts";
-import { settingsSecret } from "./saved_settings.ts";
 import { type DefinedTarget, projectExists, readNamespace } from "./target.ts";
 import { serviceNamesIn } from "./workload_fields.ts";
 

@@ -10,6 +10,7 @@ import {
 } from "../../additions/deploy/compose/project_namespace.ts";
 import { DeployError } from "../../additions/deploy/context.ts";
 import { projectValues } from "../../additions/deploy/generated_values.ts";
+import { readSettings, type SavedSettings } from "../../additions/deploy/saved_settings.ts";
 import { resourcePath } from "../../client/rest/api_connection.ts";
 import { type AnyObject, findObject, readAnyList } from "../../client/rest/object.ts";
 import { daemonSetKind } from "../../kinds/apps/daemon_set.ts";
@@ -32,7 +33,6 @@ import {
   readForLookup,
 } from "./definition.ts";
 import type { ProjectFlags } from "./project_flags.ts";
-import { readSettings, type SavedSettings } from "./saved_settings.ts";
 
 export interface Target {
   readonly name: string;

@@ -3,6 +3,7 @@ import type { BuiltImages } from "../../additions/compose/context.ts";
 import { dockerfileProject } from "../../additions/compose/dockerfile_app.ts";
 import { normalisedProjectName } from "../../additions/compose/namespace.ts";
 import { readRecord } from "../../additions/deploy/record/store.ts";
+import { appsFrom, readSettings, type SavedSettings } from "../../additions/deploy/saved_settings.ts";
 import type { Cli } from "../cli.ts";
 import {
   checkedProjectName,
@@ -14,7 +15,6 @@ import {
   readDefinition,
   readForLookup,
 } from "../compose/definition.ts";
-import { appsFrom, readSettings, type SavedSettings } from "../compose/saved_settings.ts";
 import {
   type DefinedTarget,
   locate,

@@ -1,5 +1,5 @@
 /** Combines the flags of `wherry deploy` with those that earlier deploys have saved. Pure. */
-import type { SavedSettings } from "../compose/saved_settings.ts";
+import type { SavedSettings } from "../../additions/deploy/saved_settings.ts";
 import { UsageError } from "../errors.ts";
 
 export interface DeployRequest {

@@ -114,7 +114,7 @@ export async function reportSync(
     return cli.warn(`source/${name} is paused. To apply it, run: wherry source resume ${name}`);
   if (source.state === "Syncing") {
     if (timeout === 0) return;
-    throw new Error(`timed out, but the server continues the apply. To check it, run: wherry source show ${name}`);
+    throw new Error(`timed out, but the server continues the deploy. To check it, run: wherry source show ${name}`);
   }
   const { applied, error, notes, removed } = source.status;
   // Print the notes only if they are for this revision. If an error prevented the apply, they describe an earlier

@@ -98,7 +98,7 @@ export function sourceDetails(source: Source, nowMs: number): string {
     ["Repository", spec.url],
     ["Ref", spec.ref || "<default branch>"],
     ["Path", spec.path || "."],
-    ["Type", source.type],
+    ["Type", source.isDockerfileApp ? "Dockerfile" : source.type],
     ["Compose project", source.project],
     ["Host", spec.host],
     ["Port", spec.port?.toString()],

@@ -1,7 +1,7 @@
 /** Tests Git sources (repositories that Wherry polls and deploys from) whose images are built in the cluster. */
 import { expect } from "bun:test";
 import { SourceInspection, sourceInspectionPath } from "../../additions/sources/source.ts";
-import { composeFile, type Shop, scenario, service } from "./shop.test_support.ts";
+import { checkout, composeFile, type Shop, scenario, service } from "./shop.test_support.ts";
 
 const dockerfile = (level: number, ...steps: string[]) =>
   ["FROM scratch", "COPY . /", `ENV PROJECT=shop SERVICE=web LEVEL=${level}`, "EXPOSE 3000", ...steps].join("\n");
@@ -168,4 +168,21 @@ scenario("an inspection reports the variables and builds, and stores nothing", a
     (await inspect({ variables: { KEY: "a" }, buildsNamedImages })).services.filter(({ isBuilt }) => isBuilt);
   expect([await builtServices(), await builtServices(false)]).toEqual([[{ name: "web", isBuilt: true }], []]);
   expect(await shop.must("get namespaces,secrets -A -o name")).not.toContain("shop");
+});
+
+scenario("an app goes from wherry deploy to a source, and then to a Compose file", async (shop, cluster) => {
+  const Dockerfile = dockerfile(1, "VOLUME /data");
+  const settings = "--host shop.example.com --tls internal -e LEVEL=2";
+  await cluster.checkOut(checkout, { Dockerfile });
+  await shop.must(`deploy ${settings}`);
+  const before = await shop.containerIds();
+  const url = await cluster.push("shop", { Dockerfile });
+  const { code, stderr } = await shop.run(`source add ${url}`);
+  expect([code, stderr]).toEqual([1, expect.stringMatching(/--host.*LEVEL/s)]);
+  await shop.must(`source add ${url} ${settings} --allow owner:project:shop`);
+  expect(await shop.containerIds()).toEqual(before);
+  const web = service("web", { image: undefined, build: ".", environment: ["LEVEL"] });
+  await cluster.push("shop", { Dockerfile, ...composeFile(web) });
+  await shop.must("source set shop --path compose.yaml");
+  expect([await shop.levels(), (await shop.source("shop")).isDockerfileApp]).toEqual([{ web: "2" }, undefined]);
 });

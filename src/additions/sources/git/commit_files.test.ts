@@ -81,7 +81,7 @@ test("manifests and mounted directories are never read in part", async () => {
 
 test("a symlink to outside the commit may be built into an image, but not mounted", async () => {
   const tree = (volumes: string[]) => ({ "compose.yaml": composeFile({ build: ".", volumes }), storage: "->/data" });
-  expect((await read(tree([]), "", readInput)).result.builds).toHaveLength(1);
+  expect(await read(tree([]), "", readInput)).toMatchObject({ result: { builds: [{ service: "web" }] }, notes: [] });
   await expect(read(tree(["./storage:/s"]), "", readInput)).rejects.toThrow("storage is a symlink to outside");
 });
 

@@ -21,7 +21,7 @@ const isProjectFile = (path: string) => /\.(ya?ml|env)$|(^|\/)Dockerfile$/i.test
 const mayBeDeployed = (path: string) => isProjectFile(path) || /\.json$/i.test(path);
 
 export class CommitFiles {
-  readonly notes = new Set<string>();
+  readonly #notes = new Map<string, string>();
   readonly #fetched: FetchedCommit;
   readonly #tree: CommitTree;
   readonly #limits: FileLimits;
@@ -47,6 +47,10 @@ export class CommitFiles {
     this.#directory = tree.isDirectory(resolvedPath) ? path : parentOf(path);
   }
 
+  get notes(): string[] {
+    return [...this.#notes.values()];
+  }
+
   /** Returns what the reader would return for the full commit. Throws SourceError. */
   async read(reader: Reader, input: Omit<DeployInput, "files" | "paths">): Promise<ReadResult> {
     if (this.#files.size === 0) await this.#load(this.#firstSelection(), this.#directory);
@@ -55,7 +59,7 @@ export class CommitFiles {
       const result = await reader({ ...input, files: this.#files, paths });
       if (this.#mayLackManifests && result.type !== "compose") break;
       if (await this.#loadRequested(result.requestedPaths ?? [])) continue;
-      this.#rejectExternalLinks(result);
+      this.#checkOmittedPaths(result);
       return result;
     }
     throw this.#tooLargeError(this.#directory);
@@ -106,15 +110,16 @@ export class CommitFiles {
     for (const [path, { id, isExecutable }] of added)
       this.#files.set(path, { bytes: blobs?.get(id) ?? new Uint8Array(), isExecutable });
     for (const link of selection.externalLinks) this.#externalLinks.add(link);
-    for (const note of selection.notes) this.notes.add(note);
+    for (const [path, note] of selection.notes) this.#notes.set(path, note);
   }
 
   /** A link such as `storage -> /data` has a meaning inside an image, so it is allowed if only a build uses it. */
-  #rejectExternalLinks({ builds = [], requestedPaths = [], problem, type }: ReadResult): void {
+  #checkOmittedPaths({ builds = [], requestedPaths = [], problem, type }: ReadResult): void {
     const mayBuild = builds.length > 0 || (problem !== undefined && type === "compose");
     const isRead = (link: string) =>
       (parentOf(link) === this.#directory && isProjectFile(link)) ||
       requestedPaths.some((path) => isWithin(link, path) || isWithin(path, link));
+    if (mayBuild) for (const path of this.#notes.keys()) if (!isRead(path)) this.#notes.delete(path);
     const link = [...this.#externalLinks].find((one) => isWithin(one, this.#directory) && (!mayBuild || isRead(one)));
     if (link !== undefined)
       throw new SourceError("Invalid", `${link} is a symlink to outside the repository. Remove it, or commit a copy`);

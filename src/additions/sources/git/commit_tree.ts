@@ -6,7 +6,8 @@ export interface Selection {
   readonly files: ReadonlyMap<string, TreeEntry>;
   /** The symlinks that were left out because they point outside the repository. */
   readonly externalLinks: readonly string[];
-  readonly notes: readonly string[];
+  /** Why a path was left out, for the first few such paths. */
+  readonly notes: ReadonlyMap<string, string>;
 }
 
 export interface FileLimits {
@@ -99,7 +100,7 @@ export class CommitTree {
   /** Returns the file `root` or the files below it, or undefined if they exceed the limits. */
   select(root: string, limits: FileLimits, isWanted: (path: string) => boolean = () => true): Selection | undefined {
     const files = new Map<string, TreeEntry>();
-    const notes: string[] = [];
+    const notes = new Map<string, string>();
     const externalLinks: string[] = [];
     let bytes = 0;
     let visits = 0;
@@ -112,7 +113,7 @@ export class CommitTree {
       if (resolvedPath === outsideRepository || resolvedPath === undefined || ancestors.includes(resolvedPath)) {
         const reason =
           this.#entries.get(path)?.type === "submodule" ? "a submodule" : "a symlink that cannot be followed";
-        if (notes.length < 10) notes.push(`${name} is ${reason}, so it is left out`);
+        if (notes.size < 10) notes.set(name, `${name} is ${reason}, so it is left out`);
         return true;
       }
       const entry = this.#entries.get(resolvedPath);

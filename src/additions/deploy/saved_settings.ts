@@ -3,16 +3,16 @@
  * objects, so a rollback restores them together with the services.
  */
 import { z } from "zod";
-import { type ComposedObject, projectLabel } from "../../additions/compose/context.ts";
-import { objectName } from "../../additions/compose/names.ts";
-import type { ProjectName } from "../../additions/deploy/generated_values.ts";
-import { undefinedIfHidden } from "../../additions/deploy/record/store.ts";
-import { readContent } from "../../additions/deploy/releases/content.ts";
-import { readReleases } from "../../additions/deploy/releases/ledger.ts";
 import { type RestClient, resourcePath } from "../../client/rest/api_connection.ts";
 import { findObject, readAnyList } from "../../client/rest/object.ts";
 import { secretKind } from "../../kinds/core/secret.ts";
 import { fieldOf } from "../../lib/record.ts";
+import { type ComposedObject, projectLabel } from "../compose/context.ts";
+import { objectName } from "../compose/names.ts";
+import type { ProjectName } from "./generated_values.ts";
+import { undefinedIfHidden } from "./record/store.ts";
+import { readContent } from "./releases/content.ts";
+import { readReleases } from "./releases/ledger.ts";
 
 const SavedSettings = z.object({
   host: z.string().optional(),
