@@ -346,7 +346,7 @@ test.each([
 ])("compose build uses the local Docker, and gives the reason: %s", async (reason, service, response) => {
   expect(await composeBuild(service, response, "--no-cache")).toEqual({
     code: 0,
-    err: expect.stringMatching(`note: the local Docker builds.*${reason}`),
+    err: expect.stringMatching(new RegExp(`note: the local Docker builds.*${reason}`)),
     dockerBuilds: [expect.stringContaining("'--no-cache'")],
   });
 });
