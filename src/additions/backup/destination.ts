@@ -14,8 +14,8 @@ export interface Destination {
   read(file: string): AsyncIterable<Uint8Array>;
   remove(file: string): Promise<void>;
   /**
-   * Deletes the partial files that interrupted writes left behind. A file is deleted only if `shouldRemove` returns true for
-   * its name.
+   * Deletes the partial files that interrupted writes left behind. A file is deleted only if `shouldRemove` returns
+   * true for its name.
    */
   removeIncomplete?(shouldRemove: (file: string) => boolean): Promise<void>;
 }

@@ -9,7 +9,7 @@ const partialSuffix = ".part";
 
 /**
  * Returns a destination that stores backups in the directory `path`. The directory is never created: if it is missing,
- * its disk may be unmounted, and backups would fill the wrong disk.
+ * the backup disk may be unmounted, and backups would fill the wrong disk.
  */
 export function directoryDestination(disk: Disk, path: string): Destination {
   const pathOf = (file: string) => `${path}/${file}`;

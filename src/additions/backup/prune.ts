@@ -31,8 +31,8 @@ export interface PrunePlan {
 
 /** Whether the schedule may prune this backup: the schedule either wrote it or adopted it (`wherry backup adopt`). */
 export function isManaged(name: string, { schedule, owner, storeClusterId }: PruneOptions): boolean {
-  // Use the list of adopted backups only in the incarnation that recorded it. A backup contains this list too, and it
-  // must not apply to a cluster that is restored from that backup.
+  // Use the list of adopted backups only if it was recorded under the store's current cluster ID (`incarnation`). A
+  // backup contains this list too, and the list must not apply to a cluster that is restored from that backup.
   const adopted = schedule.adopted?.incarnation === storeClusterId ? schedule.adopted : undefined;
   const backup = parseBackupName(name);
   if (backup === undefined) return false;

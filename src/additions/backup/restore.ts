@@ -42,7 +42,7 @@ const nodePrefix = "/registry/core/nodes/";
 /** Throws BackupError if the directory already contains a cluster. Writes nothing. */
 export async function checkEmpty(disk: Disk, dataDir: string): Promise<void> {
   const wasInterrupted = await disk.exists(restoreMarkerPath(dataDir));
-  // An interrupted restore leaves the other files behind, so check only for the store.
+  // An interrupted restore leaves the credentials and cluster-uid behind, so check only for the store.
   for (const marker of wasInterrupted ? clusterMarkers.slice(0, 1) : clusterMarkers)
     if (await disk.exists(`${dataDir}/${marker}`))
       throw new BackupError(

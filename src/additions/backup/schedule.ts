@@ -83,6 +83,7 @@ export const BackupSchedule = z.object({
 });
 export type BackupSchedule = z.infer<typeof BackupSchedule>;
 
+/** Returns the schedule's ID, or else the time at which the schedule was set. */
 export const scheduleIdOf = ({ id, set }: BackupSchedule) => id ?? set;
 
 export const isSameDestination = (a: string, b: string): boolean => a.replace(/\/+$/, "") === b.replace(/\/+$/, "");
@@ -168,6 +169,7 @@ export function readSchedule(data: Readonly<Record<string, string>> | undefined)
   }
 }
 
+/** Opens the destination `to`, which is a directory or an s3:// URL. */
 export function destinationAt(
   to: string,
   access: BackupSchedule["s3"],

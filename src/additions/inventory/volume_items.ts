@@ -87,8 +87,8 @@ export function volumeItems(
     const mountingWorkloads = (byNamespace.get(claim?.metadata.namespace ?? "") ?? []).filter(
       ({ claims: names, service, pod }) =>
         names.includes(claim?.metadata.name ?? "") ||
-        // An image volume is used only by the service's replica on the same node. Replicas on other nodes have their
-        // own.
+        // An image volume is used only by the service's replica on the same node. Replicas on other nodes have separate
+        // image volumes.
         (imageVolume &&
           isSameService(service, imageVolume) &&
           (pod?.spec.nodeName || imageVolume.node) === imageVolume.node),
@@ -114,8 +114,8 @@ export function volumeItems(
     if (claim === undefined) return [{ ...common, kind: "volume", id: `volume/${metadata.name}` }];
     if (imageVolume === undefined)
       return [{ ...common, kind: "claim", id: claimItemId(namespace ?? "", claim.metadata.name) }];
-    // Each replica of a service has its own image volumes. They are sorted by age, and all but the oldest get an ID
-    // suffix: #1, #2 and so on.
+    // Each replica of a service has its own image volumes. They are sorted by `slot`, which puts the oldest replica
+    // first, and all but the oldest get an ID suffix: #1, #2 and so on.
     const rank = claimedImageVolumes.filter(
       (other) => isSameService(other, imageVolume) && other.path === imageVolume.path && other.slot < imageVolume.slot,
     ).length;

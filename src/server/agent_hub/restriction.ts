@@ -278,7 +278,8 @@ function volumeProblem(agent: string, volume: Volume | undefined, old: Volume): 
   const [before, after] = [replicaRecordOf(old), replicaRecordOf(volume)];
   if (!isStoredOn(agent, old) && !isConflictReport(agent, before, after))
     return "can only change the volumes on its own disk";
-  // Agents must not set `requested`, because the leader executes it without checking who wrote it.
+  // Agents must not request a promotion or a move (`requested`), because the leader executes the request without
+  // checking who wrote it.
   if (after?.requested !== undefined && !equalJson(after.requested, before?.requested))
     return "cannot request a promotion or a move";
   // An agent may swap the holder and the standby to complete a switchover, but may not name a new node. Only the leader

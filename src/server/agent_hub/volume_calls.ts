@@ -19,8 +19,8 @@ const delegatedOperations: ReadonlyMap<string, readonly string[]> = new Map([
   ["move-discard", ["directory-inspect"]],
 ]);
 /**
- * The operations that any agent may call. They list volume names and epochs, from which a node detects that its copy is
- * stale.
+ * The operations that any agent may call. They list volume names and epochs (counters of holder changes), from which a
+ * node detects that its copy is stale.
  */
 const unrestrictedOperations: ReadonlySet<string> = new Set(["replica-volumes", "replica-status"]);
 

@@ -59,8 +59,8 @@ function shouldHold(state: ElectionState): boolean {
   if (!state.isEligible || sinceQuorumMs > quorumTimeoutMs) return false;
   if (!state.isHolding) return state.isOnNetwork && state.unclaimedMs >= takeAfterMs + rank * tickMs;
   // If two servers hold the address, each tolerates a different number of conflicts, so only one of them gives it up. A
-  // server that has recently reached a quorum tolerates more than one that has not. Between servers that are alike in
-  // this, the lower rank tolerates more.
+  // server that has recently reached a quorum tolerates more than one that has not. If both or neither have reached a
+  // quorum, the server with the lower rank tolerates more.
   const conflictsAllowedByRank = 2 * (serverCount - 1 - rank);
   return (
     conflicts <= (sinceQuorumMs < staleQuorumMs ? conflictsAllowedByRank + 2 * serverCount - 1 : conflictsAllowedByRank)

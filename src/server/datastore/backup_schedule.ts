@@ -47,6 +47,7 @@ const recordActiveEveryMs = 10 * 60_000;
  */
 export function dueAt(schedule: BackupSchedule, state: BackupState | undefined, timeZone: string): number | undefined {
   if (state?.set !== schedule.set) return Date.parse(schedule.set);
+  // `tried` is the time of the last attempt if that attempt failed. `last` is the time of the last successful backup.
   if (state.tried !== undefined)
     return Date.parse(state.tried) + (state.problem?.includes(vanishedPhrase) ? vanishedRetryMs : retryMs);
   if (state.last === undefined || state.restored !== undefined) return Date.parse(schedule.set);
@@ -99,7 +100,8 @@ class Scheduler {
     if (due === undefined || clock.now() < due) return;
     const startedAt = rfc3339(clock.now());
     const outcome = await this.#supervise(schedule, previousState?.set === schedule.set ? previousState : undefined);
-    // Record nothing if the schedule was changed or turned off meanwhile, because the state no longer belongs to it.
+    // Record nothing if the schedule was changed or turned off meanwhile, because the state ConfigMap no longer
+    // describes the schedule that started this backup.
     if (outcome === undefined || (await this.#rereadSchedule(schedule)) === undefined) return;
     if ("result" in outcome) await this.#recordSuccess(schedule, startedAt, outcome.result);
     else await this.#recordFailure(schedule, startedAt, previousState, outcome.error);

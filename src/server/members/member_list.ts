@@ -29,7 +29,8 @@ export function listMembers(
   const voting = members.filter(({ role }) => role !== "learner");
   const quorum = Math.floor(voting.length / 2) + 1;
   const connected = voting.filter((member) => member.connected);
-  // A member with a full disk still votes and confirms reads, but does not acknowledge writes.
+  // A member with a full disk still votes and confirms reads, but does not acknowledge writes. It therefore does not
+  // count towards `tolerates`, the number of further failures that the cluster survives.
   const tolerates = Math.max(0, connected.filter(({ fullDisk }) => fullDisk === undefined).length - quorum);
   return { clusterId: idText(clusterId), members, tolerates, hasQuorum: connected.length >= quorum };
 }

@@ -227,8 +227,9 @@ export function memberServers(store: ClusterStore, ownAddress: string): Servers 
       const { memberId } = store.status();
       if (member.id === memberId) return true;
       const fullDisks = store.fullDisks();
-      // A member with a full disk renews its Lease through the leader, so judge its health by the Lease. That works
-      // only if the leader has disk space. Node health is judged on the leader, so `memberId` is the leader here.
+      // A member with a full disk renews its Lease through the leader, so judge its health by the Lease. The renewal
+      // works only if the leader has disk space. `memberId` is the leader's ID here, because only the leader judges
+      // node health.
       if (fullDisks.has(member.id) && !fullDisks.has(memberId)) return undefined;
       return store.connections().some(({ id, connected }) => id === member.id && connected);
     },

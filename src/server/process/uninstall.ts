@@ -157,8 +157,8 @@ export async function removeNode(
 }
 
 /**
- * Removes what is not in the data directory: containers, the proxy, the pod network and mounts. `otherNodeDataDir` is the data
- * directory of another node that is running on this host, and so owns the network.
+ * Removes the node's state outside the data directory: containers, the proxy, the pod network and mounts.
+ * `otherNodeDataDir` is the data directory of another node that is running on this host, and so owns the network.
  */
 async function removeFromHost(
   dataDir: string,

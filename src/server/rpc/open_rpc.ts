@@ -1,4 +1,4 @@
-/** Connects a server to the other nodes. See ../../rpc/DESIGN.md. */
+/** Connects a server to the other nodes. See ../../additions/rpc/DESIGN.md. */
 
 import { callAll, type GroupCall } from "../../additions/rpc/call_all.ts";
 import { nodeCaller } from "../../additions/rpc/caller.ts";

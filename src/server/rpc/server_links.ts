@@ -133,8 +133,8 @@ export class ServerLinks {
   }
 
   /**
-   * Describes an error. For a certificate date error, adds this host's time, because a power failure may have reset its
-   * clock.
+   * Describes an error. For a certificate date error, adds this host's time, because a power failure may have reset
+   * this host's clock.
    */
   #describeFailure(error: unknown): string {
     const message = describeError(error);

@@ -21,7 +21,10 @@ const Response = z.union([z.object({ status: NodeStatus }), z.object({ error: z.
 const encode = (value: unknown) => new TextEncoder().encode(JSON.stringify(value));
 const decode = (bytes: Uint8Array): unknown => JSON.parse(new TextDecoder().decode(bytes));
 
-/** How much earlier than its caller the link times out, so that the caller gets the link's more specific error. */
+/**
+ * The link's timeout is this much shorter than the caller's timeout, so that the caller gets the link's more specific
+ * error.
+ */
 const marginMs = 1000;
 
 /** Returns the link to a witness, or undefined if no witness has that name. */

@@ -74,7 +74,7 @@ export function startReplicaController(
       if (servers.isReachable(nodeName) !== undefined) return 10_000;
       return servers.urlOf(nodeName) === undefined ? 25_000 : 60_000;
     },
-    // True if the cluster keeps its quorum when one server fails. That takes three voting servers, or an external etcd,
+    // True if the cluster keeps its quorum when one server fails. That takes three voting members, or an external etcd,
     // whose quorum does not depend on the servers.
     hasThreeVoters: () =>
       cluster === undefined || cluster.members().filter(({ role }) => role !== "learner").length >= 3,

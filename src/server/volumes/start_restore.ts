@@ -73,8 +73,8 @@ const backupDelayMs = 3_600_000;
  * and host path that still lacks its data, so that pods cannot use them. Await it before starting the controllers and
  * the kubelet. The data is then restored in the background.
  *
- * Scheduled backups wait for the returned `restoreFinished` promise. A backup is always overdue after a restore, so it would
- * otherwise start at once and find every volume on hold.
+ * Scheduled backups wait for the returned `restoreFinished` promise. A backup is always overdue after a restore, so it
+ * would otherwise start at once and find every volume on hold.
  */
 export async function resumeClusterRestore(
   { admin: client, takeoverClient }: Pick<ApiServer, "admin" | "takeoverClient">,

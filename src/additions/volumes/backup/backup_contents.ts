@@ -78,6 +78,7 @@ export function entriesOf(
       item: resolveItemId(snapshot.label),
       state: isConsistent(snapshot) ? "good" : "flawed",
     }));
+  // An item's `gap` is the reason why it has no snapshot, or no consistent snapshot.
   return manifest.items
     .filter(({ snapshot, gap }) => snapshot !== undefined || gap?.cause === "failed")
     .map((item) => {

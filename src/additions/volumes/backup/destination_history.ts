@@ -204,8 +204,8 @@ function isSameOrSuccessor(name: string, archive: string): boolean {
 }
 
 /**
- * Returns the repository's name if any volume's last good backup is at `to`. This is a fallback for older Wherry
- * releases, which kept no destination record.
+ * Returns the repository's name if any volume's last good backup is at the destination `to`. This is a fallback for
+ * older Wherry releases, which kept no destination record.
  */
 async function repositoryOfLastGood(client: Client, to: string): Promise<string | undefined> {
   const password = await findPassword(client);

@@ -90,7 +90,8 @@ export class GroupBackup {
     const unusedSnapshotIds = [...this.#createdSnapshots.keys()].filter(
       (id) => !this.#members.some(({ saved }) => saved?.snapshotId === id),
     );
-    // An unused snapshot that is tagged as consistent must be removed now. The others are removed after the backup.
+    // An unused snapshot that is tagged as consistent must be removed now. The other unused snapshots are removed after
+    // the backup.
     const wronglyTaggedIds = unusedSnapshotIds.filter((id) => this.#createdSnapshots.get(id) !== "inconsistent");
     supersededSnapshotIds.push(...unusedSnapshotIds.filter((id) => !wronglyTaggedIds.includes(id)));
     if (wronglyTaggedIds.length > 0)

@@ -80,7 +80,7 @@ export async function maintainDestination(
   try {
     const password = await findPassword(cluster.client);
     const repositoryExists = password !== undefined && (await hasRepository(destination, repositoryName(password)));
-    // Without a repository, clear the check state: the user has removed it and accepted the loss.
+    // Without a repository, clear the check state: the user has removed the repository and accepted the loss.
     if (!repositoryExists) check = {};
     const openedRepository = repositoryExists
       ? await openRepository(cluster, { ...target, password }, retention.latestBackup, signal).catch(recordProblem)
@@ -104,7 +104,7 @@ export async function maintainDestination(
     unadoptedCount = pruned.unadoptedCount;
     if (pruned.problem !== undefined) problems.push(pruned.problem);
     const remainingFiles = new Set((await destination.list()).map(({ name }) => name));
-    // If the listing lacks the archive that was just written, it is unreliable, so expire nothing.
+    // If the listing lacks the archive that was just written, the listing is unreliable, so expire nothing.
     if (remainingFiles.has(retention.latestBackup)) {
       await dropLastGood(cluster.client, target.to, (backup) => !remainingFiles.has(backup));
       const isExpired = (backup: string) => !remainingFiles.has(backup) && isManaged(backup, retention);

@@ -62,7 +62,7 @@ export class NodeBackup {
   }
 
   /**
-   * Runs the pre-backup check on this node: whether restic works, which images must be saved, and whether `file`
+   * Runs the preflight check on this node: whether restic works, which images must be saved, and whether `file`
    * exists.
    */
   async preflight(images: readonly string[], file: string | undefined): Promise<PreflightResult> {
@@ -173,7 +173,7 @@ export class NodeBackup {
   /** Finds the parent snapshot for each volume, path, dump and image. Creates the repository if there is none. */
   async #findParents(repository: ResticRepository, { backup, repository: { to } }: SaveRequest) {
     const { disk, nodeName } = this.#effects;
-    // Check for the archive again, because the disk may have been unmounted since the pre-backup check.
+    // Check for the archive again, because the disk may have been unmounted since the preflight check.
     if (to.startsWith("/") && !(await disk.exists(`${to}/${backup}`)))
       throw new BackupError(describeUnsharedDirectory(nodeName, to));
     // Detect a missing repository from this command's error. A separate check would take half a second, because each
@@ -193,8 +193,9 @@ export class NodeBackup {
    * Runs the jobs of each namespace in sequence. The namespaces take turns to run restic.
    *
    * Dumps and images are streamed to restic after the groups have been saved, for two reasons. A dump occupies restic
-   * for as long as its command runs, and streaming first would need an extra `restic unlock`. However, streaming does
-   * not wait for another namespace whose backup commands are slow.
+   * for as long as its command runs, and a stream needs an extra `restic unlock` unless an earlier job has shown that
+   * the repository has no stale lock. However, streaming does not wait for another namespace whose backup commands are
+   * slow.
    */
   async #saveAll(request: SaveRequest, run: NodeRun, onFinished: (results: JobResult[]) => void): Promise<void> {
     const effects = this.#effects;

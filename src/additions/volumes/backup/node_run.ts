@@ -27,6 +27,7 @@ export interface NodeRun {
 
 /** The context of one job. */
 export interface JobRun extends NodeRun {
+  /** The job's permission to run restic, which limits the number of restic processes on the node. */
   readonly resticSlot: ResticSlot;
   /** The time budget for the pods' pre-backup and dump commands. */
   readonly budget: CommandBudget;

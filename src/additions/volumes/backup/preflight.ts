@@ -1,5 +1,5 @@
 /**
- * The pre-backup check ("survey"): asks each node whether it can run the backup, and which of its images are not
+ * The preflight check of a backup: asks each node whether it can run the backup, and which of its images are not
  * available from a registry.
  */
 

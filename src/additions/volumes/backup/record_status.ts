@@ -37,7 +37,10 @@ export async function readItemStatuses(client: Client): Promise<ItemStatuses> {
   return parseItemStatuses((await client.get(configMapKind, itemStatusObject).catch(ignoreNotFound))?.data);
 }
 
-/** Returns the result to record, or undefined if there is none, for example because of --no-bind-mounts. */
+/**
+ * Returns the result to record, or undefined if there is none, for example because of --no-bind-mounts. `gap` is the
+ * reason why the item has no good snapshot.
+ */
 function resultOf({ item, saved, gap }: Outcome): VolumeBackupStatus["lastAttempt"]["result"] | undefined {
   if (gap === undefined) return "good";
   if (gap.cause === "failed") return saved === undefined ? "failed" : "inconsistent";

@@ -38,7 +38,10 @@ export function describeProgress(progress: TransferReport): string {
   return `${subject}: ${parts.join(", ")}`;
 }
 
-/** Formats one line about an item that the backup saved or failed to save. */
+/**
+ * Formats one line about an item that the backup saved or failed to save. `gap` is the reason why the item has no good
+ * snapshot.
+ */
 export function describeOutcome({ item, saved, gap, excludes, frozenMs = 0 }: Outcome): string {
   if (saved === undefined) return `${item.title}: NOT SAVED: ${gap?.reason}`;
   const size = `${item.title}: ${formatBytes(saved.bytes)} (${formatBytes(saved.addedBytes)} new)`;

@@ -208,7 +208,10 @@ export class VolumeBackup {
     for (const item of items) this.#recordOutcome(unsavedOutcome(item, { cause: "failed", reason }));
   }
 
-  /** Records an item's outcome, unless it has one already. Finishes the group once all members have one. */
+  /**
+   * Records an item's outcome, unless the item already has an outcome. Finishes the group once every member has an
+   * outcome.
+   */
   #recordOutcome(outcome: Outcome): void {
     const { id, group } = outcome.item;
     if (this.#reportedOutcomes.has(id)) return;

@@ -139,7 +139,7 @@ export class Fence {
   async disarm(): Promise<void> {
     this.#isStopping = true;
     await this.#requestPass();
-    // Try once more, because the write may have conflicted with a write of the controller.
+    // Try once more, because the write may have conflicted with a write by the replication controller.
     if (this.#orders !== undefined) await this.#requestPass();
     if (this.#orders !== undefined)
       this.#options.log.warn("cannot disarm automatic failover; its pods freeze until this node has a lease again");
@@ -157,7 +157,10 @@ export class Fence {
     return new Map(volumeNames.map((name) => [name, this.#leasedEpoch(name)]));
   }
 
-  /** Checks that a container of the pod may start, and throws if the guard could not stop it in time. */
+  /**
+   * Checks that a container of the pod may start, and throws if the guard would be unable to freeze the pod when its
+   * lease expires.
+   */
   async admit(podUid: string): Promise<void> {
     const { pods } = this.#options;
     const volumeNames = [...(pods.get(podUid)?.epochs.keys() ?? [])];

@@ -34,8 +34,8 @@ export function fencedRuntime(runtime: ContainerRuntime, options: FencedRuntimeO
   const podUids = new Map<string, string>();
   const overrides: Partial<ContainerRuntime> = {
     async createPodSandbox(config) {
-      // The lookup fails if a claim is not bound yet. `createContainer` then checks again, and has the sandbox replaced
-      // if it should have been fenced.
+      // The lookup fails if a claim is not bound yet. `createContainer` then checks again, and stops a sandbox that
+      // should have been fenced, so that the kubelet re-creates the sandbox.
       const volumeNames = await fencedVolumesOf(config.pod).catch(() => []);
       if (volumeNames.length === 0) return runtime.createPodSandbox(config);
       await fencedPods.discoverExisting();

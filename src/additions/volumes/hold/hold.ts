@@ -19,6 +19,7 @@ import { volumeUse } from "./volume_use.ts";
 type Volume = Observed<PersistentVolume>;
 type Api = Pick<VolumeCluster, "client" | "clock">;
 
+/** The hold to take. `finish` and `cancel` are the command lines that finish or cancel an interrupted operation. */
 export type HoldRequest = Pick<VolumeHold, "operation" | "reason" | "finish" | "cancel" | "data">;
 
 export interface StopOptions {

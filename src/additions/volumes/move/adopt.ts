@@ -70,6 +70,7 @@ export async function adoptDirectory(
   const warnings = hold === undefined ? await checkGroup(cluster, volume, nodeName, path) : [];
   const command = `wherry volume adopt ${volumeArguments(volume)}`;
   const flags = `--node ${nodeName} --path ${shellQuote(path)}${options.allowEmpty ? " --allow-empty" : ""}`;
+  // The hold keeps pods from using the volume. It records the commands that finish or cancel an interrupted adoption.
   const holdRequest = {
     operation: "adopt",
     reason: `it is adopting ${path} on node ${nodeName}`,

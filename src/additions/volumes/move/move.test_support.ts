@@ -48,7 +48,7 @@ function memoryCopies({ directories }: MemoryDisk): DirectoryCopies {
 export const dbPod = { namespace: "default", name: "db" };
 
 /**
- * Starts a cluster with an example application (the "shop"). Its PVC "data" is on node n1 and contains the string
+ * Starts a cluster with an example application. Its PVC "data" is on node n1 and contains the string
  * "ledger". The pod "db", which has no controller, mounts the PVC.
  */
 export async function startMoveFixture(sim: Simulation, restartPolicy = "Always") {

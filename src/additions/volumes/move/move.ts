@@ -167,6 +167,7 @@ const movingVolumesIn = (members: readonly Volume[]): MovingVolume[] =>
 
 const namesOf = (moving: readonly MovingVolume[]) => moving.map(({ volumeName }) => volumeName);
 
+/** Puts a hold on each volume. The hold records the commands that finish or cancel the move if it is interrupted. */
 async function holdForMove(
   cluster: VolumeCluster,
   moving: readonly Required<Omit<MovingVolume, "cancelled">>[],

@@ -108,8 +108,8 @@ async function deleteStandbyCopy(
       if (current.epoch !== record.epoch || !isSettled(current)) return undefined;
       return current.standby === nodeName ? { ...current, state: "Behind", reason, copiedAt: undefined } : current;
     });
-  // Mark the volume as Behind before deleting, so that no failover begins. Mark it again afterwards, because the holder
-  // may have confirmed the copy in between.
+  // Set the replication state to Behind (the standby has no current copy) before deleting, so that no failover begins.
+  // Set it again afterwards, because the holder may have marked the copy as current in between.
   if ((await markBehind()) === undefined) return false;
   for (const { name } of copies) await pool.deleteSnapshot(volume, name);
   log.warn("deleted a standby copy to free space", { volume, holder: record.holder });

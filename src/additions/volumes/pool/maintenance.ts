@@ -147,7 +147,8 @@ export class PoolMaintenance {
       try {
         await pool.adjustQuota(liveVolume.name, capacityBytesOf(volume));
         if (!isVolumeNearlyFull(liveVolume)) continue;
-        // Read the usage again, because `adjustQuota` may have found that much of it is btrfs overhead and not file data.
+        // Read the usage again, because `adjustQuota` may have found that much of it is btrfs overhead and not file
+        // data.
         const remeasured = (await pool.budget()).volumes.find(({ name }) => name === liveVolume.name);
         if (
           remeasured === undefined ||

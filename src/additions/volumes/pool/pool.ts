@@ -59,7 +59,7 @@ export interface Budget {
   readonly reserveBytes: number;
   /** The space that copies may still use. */
   readonly availableForCopiesBytes: number;
-  /** Whether copies must be deleted, because `volumes` or the kubelet need their space. */
+  /** Whether copies must be deleted, to free space for this node's own volumes or to prevent pod evictions. */
   readonly isLowOnSpace: boolean;
   /**
    * The minimum size of a copy that is worth deleting. Deleting a smaller copy would lose redundancy and free little

@@ -43,6 +43,7 @@ export function poolStoragePlugin(options: PoolStorageOptions): StoragePlugin {
         name,
         `its data is missing from the pool of node ${nodeName}. Run "wherry volume promote" if a standby has a copy, or "wherry restore"`,
       );
+    // The epoch increases whenever the volume changes nodes. A higher epoch on disk means that the record is outdated.
     const epoch = (await pool.readEpoch(name)) ?? 0;
     if (epoch > (record?.epoch ?? 0))
       throw new VolumeError(

@@ -76,7 +76,8 @@ export async function rollBack(
     hold?.data?.keepAs ?? unusedName(`${snapshotPrefixes.kept}rollback-${timeName(cluster.clock.now())}`, usedNames);
   const finishCommand = `wherry volume rollback ${claim.name} ${name} -n ${claim.namespace}${options.allowMixed ? " --allow-mixed" : ""}`;
   const reason = "it is being rolled back to a snapshot";
-  // Reuse the hold of an interrupted rollback, even one to another snapshot, because every member is replaced anyway.
+  // Reuse the hold of an interrupted rollback, even if that rollback used another snapshot, because the data of every
+  // volume is replaced anyway.
   const request: HoldRequest = hold ?? {
     operation,
     reason,
@@ -189,7 +190,8 @@ export async function cancelRollback(cluster: VolumeCluster, claim: ClaimName): 
   const { hold, held } = findInterruptedRollback(group);
   if (hold === undefined) return false;
   const keepAs = hold.data?.keepAs;
-  // Holds are released only after all volumes have been rolled back. So if one is released, it is too late to cancel.
+  // Holds are released only after all volumes have been rolled back. So if any hold has been released, it is too late
+  // to cancel.
   const releasedMembers = [group.target, ...group.otherMembers].filter((member) => !held.includes(member));
   const rolledBackMembers =
     keepAs === undefined ? [] : await membersWithSnapshot(cluster, releasedMembers, { name: keepAs });

@@ -1,6 +1,6 @@
 /**
- * Decides what a node should do next for a replicated volume. Pure. It compares the volume's replica record in the
- * cluster store with the contents of the node's pool (its btrfs file system).
+ * Decides what a node should do next for a replicated volume, without any I/O. It compares the volume's replica record
+ * in the cluster store with the contents of the node's pool (its btrfs file system).
  *
  * The holder is the node that serves the volume, and the standby stores its copy. The epoch increases whenever the
  * holder changes.

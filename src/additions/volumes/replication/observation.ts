@@ -59,8 +59,8 @@ export interface Observation {
 }
 
 /**
- * An observation, narrowed to the group's volumes that one node serves (`holderVolumes`). These are all of the group's volumes,
- * unless the group is split across nodes.
+ * An observation, narrowed to the group's volumes that one node serves (`holderVolumes`). These are all of the group's
+ * volumes, unless the group is split across nodes.
  */
 export interface HolderObservation extends Observation {
   readonly holder: string;

@@ -2,7 +2,7 @@
  * Decides the leader's next step for a group of replicated volumes (those that the same pods use), without any I/O. The
  * holder is the node that serves the group, and the standby stores its copy. The plan chooses standbys and starts
  * switchovers and failovers by changing each volume's replica record, the replication state in its annotation.
- * DESIGN.md describes the state machine. The holder's part of it is in sender.ts.
+ * DESIGN.md describes the state machine. The holder's transitions are in sender.ts.
  */
 import type { ReplicaRecord } from "../../../kinds/storage/replicated.ts";
 import { whyCannotBeStandby } from "./copy_status.ts";

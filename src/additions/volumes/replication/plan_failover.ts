@@ -55,7 +55,7 @@ export function planFailoverBlockedUpdate(observation: HolderObservation): Plan 
 export function planLostHolder(observation: HolderObservation): Plan {
   const { holderVolumes, holder } = observation;
   const node = nodeOf(observation, holder);
-  // A deleted Node may still be running, so it is fenced like any other.
+  // A deleted Node may still be running, so it is fenced like an unreachable node.
   const { lostForMs = 0, downForMs } = node ?? { lostForMs: Infinity, downForMs: Infinity };
   const cancelMovePlan = planRecordUpdate(
     holderVolumes,
@@ -121,6 +121,7 @@ function planFailover(observation: HolderObservation, standby: string, downForMs
     planRecordUpdate(holderVolumes, () => ({ state: "Behind", reason, copiedAt })) ?? wait;
   if (statuses.some(({ epoch, copies }, index) => epoch !== epochAt(index) || copies.length === 0))
     return markBehind(`node ${standby} has lost its copy`);
+  // A round is a set of copies of all the group's volumes that were taken at one instant.
   const round = newestRound(statuses);
   if (round === undefined)
     return markBehind(`node ${standby} has no copies of ${titlesOf(holderVolumes)} from one instant`);

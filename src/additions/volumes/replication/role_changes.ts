@@ -152,8 +152,8 @@ export async function stepDown(context: NodeContext, member: Member): Promise<bo
     // The user chose older data, so preserve every copy. They may be all that is left of the former holder's data.
     await pruneCopies(context, name, { namesToKeep: [], replacedAtMs: clock.now(), descendsFrom: () => false });
   }
-  // Update the marker last, because a node that is not the holder would count as a conflict if it had live data with
-  // the current marker.
+  // Update the marker last, because live data with the current epoch on a node other than the holder is reported as a
+  // conflict.
   await pool.writeEpoch(name, record.epoch);
   return true;
 }

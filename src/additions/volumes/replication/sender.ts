@@ -186,8 +186,8 @@ export class Sender {
     const code = error instanceof StatusError ? error.code : undefined;
     if (code === 422 || code === 507) this.#failedTransfers++;
     this.#isStandbyFull = code === 507;
-    // Retry the first failures quickly, because the standby often has not seen the record yet. Back off after failed
-    // transfers, which are expensive.
+    // Retry the first failures quickly, because the standby often has not yet seen the replica record that makes it the
+    // standby. Back off after failed transfers, which are expensive.
     const retriesQuickly = this.#failures < 4 && !this.#isStandbyFull;
     const doublings = Math.max(0, this.#failedTransfers - (this.#isStandbyFull ? 1 : 4));
     const retryMs = retriesQuickly ? quickRetryMs : copyIntervalMs * 2 ** doublings;
@@ -228,8 +228,8 @@ export class Sender {
   async #handOver({ copies }: ConfirmedRound): Promise<void> {
     const { pool, client, clock, log } = this.#context;
     // The checks below are valid only while the records stay in Switching, because no pod can start in that state. The
-    // first record always leaves Switching before the others, so the commit only needs to check that the first record
-    // is unchanged.
+    // first record always leaves Switching before the others, so the write that commits the switchover only needs to
+    // check that the first record is unchanged.
     const records = await this.#updateRecords((record) => record);
     if (!records?.every(({ record }) => record.state === "Switching") || !(await this.#isUnused())) return;
     const snapshots = copies.map(({ name }) => name);

@@ -196,8 +196,8 @@ export async function prepareStandby(
 }
 
 /**
- * Cancels a requested switchover. Returns false if there is none. Pods that were stopped start again on the current
- * node.
+ * Cancels a requested switchover. Returns false if no switchover was requested. Pods that were stopped start again on
+ * the current node.
  */
 export async function cancelSwitchover({ client, clock }: RecordReader, volumeName: string): Promise<boolean> {
   const group = memberOf(await client.get(persistentVolumeKind, { name: volumeName }))?.record.group;

@@ -47,6 +47,7 @@ export function chooseClusterData(input: InventoryInput, contents: BackupContent
         const pathsOnNode = items
           .filter((other) => isPath(other) && other.node === node)
           .flatMap((other) => other.path ?? []);
+        // `keep` lists the other host paths inside this path, which its restore must leave unchanged.
         const keep = pathsOnNode.filter((other) => other !== path && isWithin(other, path));
         paths.push({ ...common, id, title, namespace, path, excludes, keep });
       }

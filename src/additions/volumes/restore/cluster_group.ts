@@ -53,15 +53,17 @@ export interface PendingGroup {
 export interface GroupContext extends VolumeCluster {
   readonly log: Log;
   readonly plan: Pick<ClusterPlan, "source" | "repository" | "nodeMap">;
+  /** Which nodes of the backup this server replaces. */
   readonly takeover: Takeover;
   readonly signal: AbortSignal;
   /** Returns `wanted`, or the node that replaces it. Throws if that node is not ready. */
   resolveReadyNode(wanted: string): Promise<string>;
   /**
-   * Records durably that the item's restore is about to be committed on `node`. After a crash, data found there is then
-   * known to come from the backup.
+   * Records durably that the item's restore is about to be committed (its staged data moved into place) on `node`.
+   * After a crash, data found there is then known to come from the backup.
    */
   recordCommitStart(item: string, node: string): Promise<void>;
+  /** Returns the node that `recordCommitStart` recorded for the item. */
   commitNodeOf(item: string): string | undefined;
   hasCommitStarted(item: string): boolean;
 }

@@ -79,6 +79,7 @@ interface SavedSnapshot extends Origin {
 }
 
 const fileNameOf = (path: string): string => path.slice(path.lastIndexOf("/") + 1);
+/** Whether the snapshot is consistent, and the manifest records no problem (`gap`) for it. */
 const isGood = ({ snapshot, entry }: SavedSnapshot): boolean => isConsistent(snapshot) && entry?.gap === undefined;
 
 export const lostKeyFileError = (path: string): BackupError =>

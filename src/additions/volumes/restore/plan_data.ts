@@ -242,7 +242,8 @@ async function prepareGroup(
     readyMembers.push({ ...member, write, warnings: placementWarning ? [...warnings, placementWarning] : warnings });
     placementWarning = undefined;
   }
-  // Commit a nested path before its parent, because replacing the parent would remove the nested path's staged data.
+  // Move a nested path's restored data into place before its parent's data, because replacing the parent would remove
+  // the nested path's staged data.
   const pathLengthOf = ({ claimName, saved }: ReadyMember) =>
     claimName === undefined ? (saved?.path?.length ?? 0) : 0;
   return readyMembers.sort((a, b) => pathLengthOf(b) - pathLengthOf(a));

@@ -1,6 +1,6 @@
 /**
- * Checks whether someone else now uses the name, Ingress hosts or load balancer ports of a namespace that is being
- * restored from a backup or undeleted from the trash.
+ * Checks whether other users or namespaces now have the name, Ingress hosts or load balancer ports of a namespace that
+ * is being restored from a backup or undeleted from the trash.
  */
 
 import type { Client } from "../../../client/client.ts";

@@ -33,7 +33,10 @@ export class DataRestore {
   readonly source: RestoreSource;
   readonly repository: Repository;
   readonly nodeMap: NodeMap;
-  /** The backup's contents, without namespace information. To choose volumes, use the contents that `readNamespace` returns. */
+  /**
+   * The backup's contents, without namespace information. To choose volumes, use the contents that `readNamespace`
+   * returns.
+   */
   readonly contents: BackupContents;
   readonly #context: RestoreContext;
   readonly #openRepository: OpenRepository;

@@ -25,8 +25,8 @@ export interface RestoredMember extends CommitResult {
 
 /**
  * Restores the members, each of which is staged by one of `stageFunctions`. On a failure before the first commit, no
- * data is changed and the new holds are released. On a later failure, `onLeftOnHold` is called, and all members stay held
- * until another restore completes them.
+ * data is changed and the new holds are released. On a later failure, `onLeftOnHold` is called, and all members stay
+ * held until another restore completes them.
  */
 export async function restoreGroup(
   stageFunctions: readonly (() => Promise<StagedMember>)[],

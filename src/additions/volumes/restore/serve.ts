@@ -59,8 +59,8 @@ export function serveRestore(handlers: OperationHandlers, options: ServeRestoreO
     return found;
   });
   handlers.handle(stageData, (request, context) => node.stage(request, context));
-  // A commit is not aborted when its caller disconnects, because it is short and a partial commit leaves the volume
-  // unusable.
+  // A commit moves the staged data into place. It is not aborted when its caller disconnects, because it is short and a
+  // partial commit leaves the volume unusable.
   handlers.handle(commitData, (request) => node.commit(request));
   handlers.handle(discardStage, async ({ target, stageId }) => {
     await node.discard(target, stageId);

@@ -87,6 +87,7 @@ export function planTakeover(
       pods.push(...barePods.map((manifest) => repinnedPod(manifest, nodeMapFor)));
     }
   }
+  // A "repin" changes the node name that a workload selects to the name of the replacement node.
   const [repins, collisions] = [planRepins(objects, nodeMapFor), conflictingPaths.map(({ id }) => id)];
   return { nodeName, isSameHost, nodeMap, labels, pods, expected, repins, collisions, isApplied: false };
 }

@@ -1,7 +1,7 @@
 /**
  * Decides how `wherry undelete` gives a deleted claim its data back from the nodes' trash. It does no I/O;
  * undelete_steps.ts applies the plans. A replicated volume can have trash entries on several nodes: the data on its
- * holder (the node that served it), and "parts", which are the copies and snapshots on other nodes.
+ * holder (the node that served it), and secondary copies, which are the standby copies and snapshots on other nodes.
  */
 
 import type { PersistentVolume } from "../../../kinds/core/persistent_volume.ts";
@@ -273,7 +273,7 @@ function planFromFallback(
   const record = old && replicaRecordOf(old);
   const fallbacks = secondaryCopies.flatMap((entry): FallbackCopy[] => {
     const { nodeName, trashedAtMs, pool } = entry;
-    // Older Wherry releases did not record a part's contents, and trashed only the standby's copy.
+    // Older Wherry releases did not record the contents of a secondary copy, and trashed only the standby's copy.
     if (pool === undefined) return [{ nodeName, entry, timeMs: trashedAtMs }];
     const copy = newestOfGroup(entry, trash);
     if (copy !== undefined) return [{ nodeName, entry, copy, timeMs: parseCopyName(copy)?.takenAtMs ?? 0 }];

@@ -17,8 +17,8 @@ export interface EntryState {
 type HolderState = "has the data" | "responds" | "lost";
 
 /**
- * Whether the entry is a secondary part of a deleted replicated volume: a copy or snapshots on a node other than the
- * holder.
+ * Whether the entry is a secondary copy of a deleted replicated volume: a standby copy or snapshots on a node other
+ * than the holder.
  */
 export const isSecondaryCopy = ({ reason, storage }: TrashEntry): boolean =>
   reason === "replaced" && storage === poolStorage;
@@ -34,7 +34,10 @@ export const dataKeyOf = (entry: TrashEntry & { readonly ownKey?: string }): str
 /** The maximum difference between timestamps that belong to the same deletion. */
 export const sameDeletionMs = 60_000;
 
-/** When the volume lost its claim. All parts of a deletion share this time, and it is not from the node's clock. */
+/**
+ * When the volume lost its claim. The time comes from the PersistentVolume's status instead of a node's clock, so it is
+ * the same in the trash entries of all nodes.
+ */
 export const releasedAtMsOf = ({ volume: { status } }: TrashEntry): number | undefined =>
   (status?.phase === "Released" && Date.parse(status.lastPhaseTransitionTime ?? "")) || undefined;
 

@@ -102,9 +102,9 @@ export class NodeTrash implements Trash {
     const dockerVolume = volume && imageVolumeOf(volume)?.dockerVolume;
     if (baseDirectory !== undefined || dockerVolume !== nameOf(directory))
       return this.#put(item, baseDirectory ?? directory);
-    // The path is DOCKER-ROOT/volumes/NAME/_data. The trash goes in DOCKER-ROOT: Docker removes NAME with the volume,
-    // and treats every directory in `volumesDirectory` as a volume. If `volumesDirectory` is a separate mount, the move
-    // fails with EXDEV, and the trash goes in `volumesDirectory` instead.
+    // The path is DOCKER-ROOT/volumes/NAME/_data. The trash goes in DOCKER-ROOT, because Docker removes NAME with the
+    // volume, and treats every directory in DOCKER-ROOT/volumes (`volumesDirectory`) as a volume. If `volumesDirectory`
+    // is a separate mount, the move fails with EXDEV, and the trash goes in `volumesDirectory` instead.
     const volumesDirectory = parentOf(directory);
     const dockerItem = nameOf(path) === "_data" ? { ...item, storage: dockerStorage } : item;
     return this.#put(dockerItem, parentOf(volumesDirectory)).catch((error: unknown) => {

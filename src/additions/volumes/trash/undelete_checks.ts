@@ -37,8 +37,8 @@ export function checkPlan(plan: UndeletePlan, request: UndeleteRequest): string[
         `nothing was undeleted: ${deletion.name} has other data now. To restart its pods on the old data and move its data to the trash, add --replace`,
       );
 
-  // `plan.mismatchedItems` lists data that the same pods use, but that is from another point in time. It blocks the undelete,
-  // except in two cases that only cause a warning:
+  // `plan.mismatchedItems` lists data that the same pods use, but that is from another point in time. It blocks the
+  // undelete, except in two cases that only cause a warning:
   // - A host path that backups exclude, such as a media library. It can never be restored with the other data.
   // - A claim that backups exclude, when undoing a restore. That restore did not change the claim.
   const isUndo = plan.sources[0].deletion.reason === "restored";

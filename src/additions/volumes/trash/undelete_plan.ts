@@ -173,7 +173,7 @@ function chooseDeletion(
     throw new Error(`${subject} is in the trash ${matches.length} times. Choose one:\n  ${lines.join("\n  ")}`);
   }
   // Reject a claim that was already undeleted together with another claim, because a second undelete would undo the
-  // first.
+  // first. `along` names that other claim.
   const undeletedWith = first.entries.map((entry) => replacementInfoOf(entry).replacement?.along).find(Boolean);
   if (id === undefined && undeletedWith !== undefined && undeletedWith !== name && first.kind === kind)
     throw new NotInTrashError(

@@ -144,8 +144,8 @@ export class FloatingAddress {
   }
 
   /**
-   * Returns the ARP results since the last call, and sends new probes. `holderMac` is the MAC address of another host that
-   * uses the floating address. `sawOtherHost` is whether any other host sent an ARP packet.
+   * Returns the ARP results since the last call, and sends new probes. `holderMac` is the MAC address of another host
+   * that uses the floating address. `sawOtherHost` is whether any other host sent an ARP packet.
    */
   poll(neighbours: readonly string[]): { readonly holderMac: string | undefined; readonly sawOtherHost: boolean } {
     const localMacs = new Set(Object.values(this.#interfaces).flatMap((entries = []) => entries.map(({ mac }) => mac)));

@@ -108,7 +108,9 @@ interface SparseFileInfo {
   readonly streamedFiles: readonly StreamedFile[] | undefined;
 }
 
-/** Returns the flags that restore `requestedPath` (or everything, if it is undefined), except the paths in `skipped`. */
+/**
+ * Returns the flags that restore `requestedPath` (or everything, if it is undefined), except the paths in `skipped`.
+ */
 function restoreFilter(requestedPath: string | undefined, skipped: readonly string[]): string[] {
   if (requestedPath === undefined) return skipped.map((path) => `--exclude=${escapePattern(path)}`);
   if (!skipped.includes(requestedPath))

@@ -44,7 +44,7 @@ export function guardDirectory(dataDir: string): string {
   return `/run/wherry-fence-${createHash("sha256").update(identity).digest("hex").slice(0, 16)}`;
 }
 
-// File access is synchronous, because the files are in memory and a busy thread pool must not delay a renewal.
+// File access is synchronous, because the files are on a tmpfs and a busy thread pool must not delay a lease renewal.
 export class GuardProcess implements Guard {
   readonly #options: GuardProcessOptions;
   #watchdog: string | undefined;

@@ -42,8 +42,8 @@ export class IncomingStreams {
   }
 
   /**
-   * Aborts the incoming streams if the pool is short of space. This is needed for stalled streams, because `withSpaceLimit`
-   * checks the space only when a chunk arrives.
+   * Aborts the incoming streams if the pool is short of space. This is needed for stalled streams, because
+   * `withSpaceLimit` checks the space only when a chunk arrives.
    */
   stopIfLowOnSpace(input: BudgetInput): void {
     if (!planBudget(input).isLowOnSpace) return;

@@ -45,6 +45,7 @@ export class PoolSpaceManager {
 
   async shrink(): Promise<void> {
     if (!(await this.#subvolumes.openIfInitialized())) return;
+    // The empty key locks the whole file system.
     await this.#subvolumes.locks.run("", async () => {
       const plan = planShrink(await this.#measureOpenedPool());
       const nowMs = performance.now();

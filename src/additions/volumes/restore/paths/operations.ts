@@ -65,7 +65,10 @@ export const stageHostPath: Operation<StagePathRequest, { stageId: string; bytes
 
 const StageName = z.object({ path: AbsolutePath, stageId: z.string() });
 
-/** A commit request. The fields after `path` and `stageId` are recorded in the trash entry of the replaced data. */
+/**
+ * The request to move staged data into place ("commit"). The fields after `path` and `stageId` are recorded in the
+ * trash entry of the replaced data.
+ */
 const CommitPathRequest = StageName.extend({
   itemId: z.string(),
   namespace: z.string(),

@@ -42,6 +42,7 @@ export interface StagedPath {
   takeHold(): Promise<boolean>;
   /** Stops the pods that use the path. */
   stopPods(): Promise<void>;
+  /** Moves the staged data into place, and the replaced data to the trash. */
   commit(): Promise<{ readonly trashPath?: string | undefined }>;
   discard(): Promise<void>;
   releaseHold(): Promise<void>;
