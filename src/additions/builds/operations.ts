@@ -31,6 +31,15 @@ export const EgressPolicy = z.object({
 });
 export type EgressPolicy = z.infer<typeof EgressPolicy>;
 
+export const RegistryLogin = z.object({
+  /** The registry's host, with its port if it has one. */
+  registry: z.string(),
+  username: z.string(),
+  password: z.string(),
+  identityToken: z.string().optional(),
+});
+export type RegistryLogin = z.infer<typeof RegistryLogin>;
+
 export const BuildJob = z.object({
   id: z.string(),
   user: z.string(),
@@ -41,6 +50,7 @@ export const BuildJob = z.object({
   deniedAddresses: z.array(z.union([z.ipv4(), z.cidrv4()])),
   /** Absent if no NetworkPolicy applies. */
   egress: EgressPolicy.optional(),
+  registryLogins: z.array(RegistryLogin).optional(),
 });
 export type BuildJob = z.infer<typeof BuildJob>;
 
@@ -84,7 +94,7 @@ export const downloadBuiltImage = {
   request: z.object({ image: z.string() }),
 } as const;
 
-/** Removes built images. The result lists the images that a container still uses, or that have one of `keptIds`. */
+/** Removes built images. The result lists the images that the node keeps, such as those with one of `keptIds`. */
 export const removeImages = {
   name: "build-remove-images",
   allowed: "servers",

@@ -88,16 +88,32 @@ function credentialsOf(key: string, entry: z.infer<typeof Entry>): RegistryCrede
 const withoutScheme = (key: string) => key.replace(/^https?:\/\//, "");
 const descending = (a: string, b: string) => (a === b ? 0 : a < b ? 1 : -1);
 
-/** All matching credentials in the order to try them, with the most specific key first. */
-export function credentialsFor(image: string, secrets: readonly Observed<Secret>[]): RegistryCredentials[] {
-  const repository = repositoryOf(image);
-  const entries = secrets.flatMap(({ data = {} }) => {
+function entriesOf(secrets: readonly Observed<Secret>[]): [key: string, entry: z.infer<typeof Entry>][] {
+  return secrets.flatMap(({ data = {} }) => {
     const configJson = data[".dockerconfigjson"];
     const content = parse(Buffer.from(configJson ?? data[".dockercfg"] ?? "", "base64").toString("utf8"));
     const config = DockerConfig.safeParse(configJson === undefined ? { auths: content } : content);
     return config.success ? Object.entries(config.data.auths) : [];
   });
-  return entries
+}
+
+/** The registries and paths that the Secrets have credentials for, such as "docker.io/" and "*.example.com/team". */
+export function credentialScopes(secrets: readonly Observed<Secret>[]): string[] {
+  return entriesOf(secrets)
+    .map(([key]) => locationOf(key))
+    .map(({ host, port, path }) => `${host}${port && `:${port}`}/${path}`);
+}
+
+/** All matching credentials in the order to try them, with the most specific key first. */
+export function credentialsFor(image: string, secrets: readonly Observed<Secret>[]): RegistryCredentials[] {
+  return credentialsForRepository(repositoryOf(image), secrets);
+}
+
+export function credentialsForRepository(
+  repository: string,
+  secrets: readonly Observed<Secret>[],
+): RegistryCredentials[] {
+  return entriesOf(secrets)
     .filter(([key]) => keyMatches(key, repository))
     .sort(([a], [b]) => descending(withoutScheme(a), withoutScheme(b)))
     .flatMap(([key, entry]) => credentialsOf(key, entry) ?? []);

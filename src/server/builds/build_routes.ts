@@ -1,5 +1,9 @@
 /** The HTTP routes for image builds. builds/cluster/coordinator.ts runs the builds. */
-import { type CoordinatorOptions, coordinateBuild } from "../../additions/builds/cluster/coordinator.ts";
+import {
+  type CoordinatorOptions,
+  coordinateBuild,
+  removeOldImages,
+} from "../../additions/builds/cluster/coordinator.ts";
 import { writeContext } from "../../additions/builds/operations.ts";
 import { type BuildEvent, BuildSpec, ContextPiece, maxRequestBytes } from "../../additions/builds/protocol.ts";
 import { type Authorizer, authorize } from "../../api/authorization.ts";
@@ -7,7 +11,7 @@ import type { Identity } from "../../api/core.ts";
 import { jsonResponse, methodNotAllowed, streamResponse } from "../../api/http/respond.ts";
 import { describeIssues, type JsonBodyOptions, readJson } from "../../api/http/wherry/json_body.ts";
 import type { Clock, Timer } from "../../env/clock.ts";
-import type { Log } from "../../env/log.ts";
+import { describeError, type Log } from "../../env/log.ts";
 import { type Random, uuid } from "../../env/random.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
 import { badRequest, StatusError } from "../../kinds/meta/status_error.ts";
@@ -53,6 +57,10 @@ export async function serveBuild(options: BuildRouteOptions, request: Request, i
     const result = "built" in outcome ? outcome.built.image : signal.aborted ? "Cancelled" : outcome.failure.reason;
     options.log.info("a build has ended", { build: `${namespace}/${spec.name}`, user: identity.name, result });
     send({ type: "done", outcome });
+    void removeOldImages(options, { namespace, name: spec.name }).catch((error: unknown) => {
+      if (options.stopSignal.aborted) return;
+      options.log.warn("cannot remove old images; the next build tries again", { error: describeError(error) });
+    });
   });
   return streamResponse(events, [], "application/x-ndjson");
 }

@@ -75,7 +75,14 @@ export async function openNodeBuilds(
         const { namespace, key } = prepareBuild.request.parse(body);
         return queue.prepare(namespace, key);
       },
-      "build-run": (body, context) => queue.run(runBuild.request.parse(body), context),
+      "build-run": (body, context) =>
+        queue.run(runBuild.request.parse(body), {
+          ...context,
+          report(progress) {
+            if (progress.type === "storing") builtImages.markLatest(progress.image);
+            context.report(progress);
+          },
+        }),
       "build-context": async (body) => {
         const { piece, ...sender } = writeContext.request.parse(body);
         await queue.write(sender, piece);

@@ -53,3 +53,20 @@ scenario("a restore brings back the built images of earlier releases", async (sh
   await shop.must("rollback shop --as editor");
   expect((await cluster.containers("shop")).map(({ image }) => image)).toEqual(images.slice(0, 1));
 });
+
+scenario("builds that are never deployed do not remove the images of a source's releases", async (shop, cluster) => {
+  const dockerfile = (level: number) => `FROM scratch\nENV PROJECT=shop SERVICE=web LEVEL=${level}\nEXPOSE 80`;
+  await shop.must(`source add ${await cluster.push("shop", { Dockerfile: dockerfile(1) })}`);
+  await cluster.push("shop", { Dockerfile: dockerfile(2) });
+  await shop.must("source sync shop");
+  for (let level = 3; level <= 10; level++) {
+    await cluster.checkOut(checkout, { Dockerfile: dockerfile(level) });
+    await shop.must("build . --name shop-web -n shop");
+  }
+  await cluster.sleep(60_000);
+  expect(cluster.node.engine.images()).toHaveLength(2 + 6);
+  await cluster.push("shop", { Dockerfile: dockerfile(1) });
+  await shop.must("source sync shop");
+  await cluster.sleep(60_000);
+  expect([await shop.levels(), cluster.node.builder.builds.length]).toEqual([{ web: "1" }, 10]);
+});

@@ -1,6 +1,6 @@
 /** Runs the server's part of builds against nodes that return an image at once. */
 
-import { beforeEach, expect, test } from "bun:test";
+import { beforeEach, expect, spyOn, test } from "bun:test";
 import { Client } from "../../../client/client.ts";
 import { configMapKind } from "../../../kinds/core/config_map.ts";
 import { type Node, nodeKind } from "../../../kinds/core/node.ts";
@@ -18,8 +18,9 @@ import { firewallRules } from "../node/builder_commands.ts";
 import { BuiltImages } from "../node/built_images.ts";
 import { type BuildJob, type BuildStatus, copyImage, prepareBuild, removeImages, runBuild } from "../operations.ts";
 import { BuildSpec, type Outcome } from "../protocol.ts";
-import { coordinateBuild } from "./coordinator.ts";
+import { coordinateBuild, removeOldImages } from "./coordinator.ts";
 import { buildNodeLabel } from "./placement.ts";
+import { isRemovedImage } from "./retention.ts";
 
 let clock: VirtualClock;
 let client: Client;
@@ -36,7 +37,7 @@ beforeEach(() => {
 });
 
 const imageOf = (version: number) => builtImageName("shop", "web", String(version).padStart(32, "0"));
-/** The build of this version fails after the node has stored its image. */
+/** Builds of this and higher versions fail after the node has stored their image. */
 const failingVersion = 99;
 const idOf = (image: string) => `sha256:${image.slice(-32).repeat(2)}`;
 
@@ -63,7 +64,7 @@ async function addNode(name: string, { labels = {}, spec = {}, run, ...status }:
     const image = imageOf(Number(job.spec.dockerfile));
     report({ type: "storing", image });
     stored.add(image);
-    if (image === imageOf(failingVersion)) return { failure: { reason: "TimedOut", message: "" } };
+    if (image >= imageOf(failingVersion)) return { failure: { reason: "TimedOut", message: "" } };
     return { built: { image, architecture: "amd64", sizeBytes: 1, ports: [], volumes: [] } };
   });
   handlers.handle(copyImage, async ({ image }) => stored.add(image) && {});
@@ -80,7 +81,7 @@ async function addNode(name: string, { labels = {}, spec = {}, run, ...status }:
 }
 
 /** Nodes whose names start with "server" are servers. */
-function build(version = 1): Promise<Outcome> {
+async function build(version = 1, { removesOld = true } = {}): Promise<Outcome> {
   const serverNames = () => [...images.keys()].filter((name) => name.startsWith("server"));
   const options = {
     client,
@@ -93,7 +94,10 @@ function build(version = 1): Promise<Outcome> {
   };
   const spec = BuildSpec.parse({ name: "web", dockerfile: String(version) });
   const job = { id: "1", user: "ann", namespace: "shop", namespaceUid: "1", spec };
-  return clock.complete(coordinateBuild(options, { job, signal: new AbortController().signal, send() {} }), 600_000);
+  const run = { job, signal: new AbortController().signal, send() {} };
+  const outcome = await clock.complete(coordinateBuild(options, run), 600_000);
+  if (removesOld) await clock.complete(removeOldImages(options, { namespace: "shop", name: "web" }), 600_000);
+  return outcome;
 }
 
 const buildNodeNames = () =>
@@ -203,4 +207,38 @@ test("keeps an old image in the record until every node has removed it", async (
   for (const version of [1, 2, 3, 4, 5, 6, 7]) await build(version);
   const record = await client.get(configMapKind, { namespace: "kube-system", name: "wherry-built-images-shop" });
   expect(record.data?.web?.split("\n")).toHaveLength(7);
+  const isRemoved = (version: number) =>
+    isRemovedImage(client, { namespace: "shop", name: "web", image: imageOf(version) });
+  expect([await isRemoved(1), await isRemoved(2)]).toEqual([true, false]);
+});
+
+test("a build does not wait for the search for unused images", async () => {
+  await addNode("server1");
+  const listAll = spyOn(client, "listAll");
+  for (let version = 1; version <= 7; version++) await build(version, { removesOld: false });
+  expect(listAll).not.toHaveBeenCalledWith(configMapKind);
+  await build(8);
+  expect(listAll).toHaveBeenCalledWith(configMapKind);
+  expect(versionsOn("server1")).toEqual([3, 4, 5, 6, 7, 8]);
+});
+
+test("failed builds do not displace the image of a successful build", async () => {
+  await addNode("server1");
+  await addNode("agent", { labels: { [buildNodeLabel]: "" } });
+  await build(1);
+  for (let count = 0; count < 7; count++) await build(failingVersion + count);
+  nodes.stop("server1");
+  for (let version = 2; version <= 8; version++) expect(await build(version)).toHaveProperty("failure");
+  expect(versionsOn("agent")).toContain(1);
+});
+
+test("a build succeeds if the store has no leader when it finishes", async () => {
+  const built = { image: imageOf(1), architecture: "", sizeBytes: 1, ports: [], volumes: [] };
+  const run = async () => {
+    for (const method of ["get", "listAll", "create"] as const)
+      spyOn(client, method).mockImplementation(() => Promise.reject(new Error("no leader")));
+    return { built };
+  };
+  await addNode("server1", { run });
+  expect(await build(1, { removesOld: false })).toEqual({ built });
 });

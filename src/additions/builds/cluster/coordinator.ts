@@ -17,7 +17,8 @@ import { type BuildEvent, BuildFailed, type BuiltImage, buildFailed, type Outcom
 import { deniedAddresses } from "./denied_addresses.ts";
 import { egressPolicyOf } from "./egress.ts";
 import { architectureOf, type Candidate, chooseNode, isReady } from "./placement.ts";
-import { recordAndPrune, recordLeftover } from "./retention.ts";
+import { readRegistryLogins } from "./registry_logins.ts";
+import { type BuildName, pruneImages, recordImage, recordLeftover } from "./retention.ts";
 
 export interface CoordinatorOptions {
   /** A client with the server's own rights. */
@@ -33,7 +34,7 @@ export interface CoordinatorOptions {
 }
 
 export interface BuildRun {
-  readonly job: Omit<BuildJob, "deniedAddresses" | "egress">;
+  readonly job: Omit<BuildJob, "deniedAddresses" | "egress" | "registryLogins">;
   readonly signal: AbortSignal;
   send(event: BuildEvent): void;
 }
@@ -53,12 +54,10 @@ export async function coordinateBuild(options: CoordinatorOptions, run: BuildRun
     const built = await buildOnNode(options, run, node.metadata.name, nodes, (image) => {
       storedImage = image;
     });
-    try {
-      await copyToServers(options, run, built.image, node, nodes);
-    } finally {
-      // Also record an image that could not be copied, so that it is removed eventually.
-      await recordImageAndPruneOld(options, run, built.image, nodes);
-    }
+    await copyToServers(options, run, built.image, node, nodes);
+    await recordImage(options.client, { namespace, name: spec.name, image: built.image }).catch((error: unknown) =>
+      run.send({ type: "warning", message: `cannot record the image for later removal: ${describeError(error)}` }),
+    );
     return { built };
   } catch (error) {
     if (isBuildOf(storedImage, namespace, spec.name))
@@ -102,11 +101,12 @@ async function buildOnNode(
   const { items: namespaces } = await client.listAll(namespaceKind);
   const namespaceLabels = new Map(namespaces.map(({ metadata }) => [metadata.name, metadata.labels ?? {}]));
   const egress = egressPolicyOf(policies, clusterDns, namespaceLabels);
+  const registryLogins = await readRegistryLogins(client, job.namespace, job.spec);
   const outcome = await caller
     .call(
       node,
       runBuild,
-      { ...job, deniedAddresses: denied, egress },
+      { ...job, deniedAddresses: denied, egress, registryLogins },
       {
         signal,
         onProgress(progress) {
@@ -163,14 +163,11 @@ async function copyToServers(
   send({ type: "warning", message: `only ${from} can run the image, because no server runs pods of its architecture` });
 }
 
-async function recordImageAndPruneOld(
-  { client, caller }: CoordinatorOptions,
-  { job, send }: BuildRun,
-  image: string,
-  nodes: readonly Observed<Node>[],
-): Promise<void> {
+/** Removes the old, unused images of a build's name. It may read all workloads, so no client should wait for it. */
+export async function removeOldImages({ client, caller }: CoordinatorOptions, build: BuildName): Promise<void> {
   /** Removes the images from the nodes. Returns the ones that no node has any more. */
   const remove = async (images: readonly string[], keptIds: readonly string[]) => {
+    const { items: nodes } = await client.listAll(nodeKind);
     const calls = callAll(
       caller,
       namesOf(nodes.filter(isReady)),
@@ -183,7 +180,5 @@ async function recordImageAndPruneOld(
     if (results.length < nodes.length) return [];
     return images.filter((name) => !results.some(({ inUse }) => inUse.includes(name)));
   };
-  await recordAndPrune({ client, remove }, { namespace: job.namespace, name: job.spec.name, image }).catch(
-    (error: unknown) => send({ type: "warning", message: `cannot remove old images: ${describeError(error)}` }),
-  );
+  await pruneImages({ client, remove }, build);
 }

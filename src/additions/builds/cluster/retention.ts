@@ -27,43 +27,53 @@ export interface RetentionOptions {
   remove(images: readonly string[], keptIds: readonly string[]): Promise<readonly string[]>;
 }
 
-export interface RecordedBuild {
+export interface BuildName {
   readonly namespace: string;
   readonly name: string;
+}
+
+export interface RecordedBuild extends BuildName {
   readonly image: string;
 }
 
-export async function recordAndPrune({ client, remove }: RetentionOptions, build: RecordedBuild): Promise<void> {
-  const recorded = await updateRecord(client, build, (images) => [
-    ...images.filter((image) => image !== build.image),
-    build.image,
-  ]);
-  const old = recorded.slice(0, -keptImageCount);
-  if (old.length === 0) return;
-  const { names, ids } = await referencedImages(client, build.namespace);
-  const unused = old.filter((image) => !names.has(image));
-  const removed = unused.length === 0 ? [] : await remove(unused, [...ids]);
-  if (removed.length > 0)
-    await updateRecord(client, build, (images) => images.filter((image) => !removed.includes(image)));
+/** Records the image of a successful build as the newest of its name. */
+export async function recordImage(client: Client, build: RecordedBuild): Promise<void> {
+  await updateRecord(client, build, (images) => [...images.filter((image) => image !== build.image), build.image]);
 }
 
-/**
- * Records the image of a failed build as the oldest, so that a later build removes it. It is not removed now, because a
- * build that superseded this one may have produced the same image.
- */
+const oldImagesOf = (recorded: readonly string[]) => recorded.slice(0, -keptImageCount);
+
+/** Removes the old images of one name that nothing refers to. */
+export async function pruneImages({ client, remove }: RetentionOptions, build: BuildName): Promise<void> {
+  const old = oldImagesOf((await readRecord(client, build)).images);
+  const { unused, referencedIds } = await findUnused(client, build.namespace, old);
+  if (unused.length === 0) return;
+  // Another build may have produced one of these images again during the search.
+  const stillOld = oldImagesOf((await readRecord(client, build)).images).filter((image) => unused.includes(image));
+  const removed = await remove(stillOld, referencedIds);
+  if (removed.length > 0)
+    await updateRecord(client, build, (images) => [
+      ...oldImagesOf(images).filter((image) => !removed.includes(image)),
+      ...images.slice(-keptImageCount),
+    ]);
+}
+
+/** Records the image of a failed build as the oldest, so that it displaces no image of a successful build. */
 export async function recordLeftover(client: Client, build: RecordedBuild): Promise<void> {
   await updateRecord(client, build, (images) =>
     images.includes(build.image) ? [...images] : [build.image, ...images],
   );
 }
 
-/** Whether an image that was built earlier has since been removed from the nodes. */
-export async function isRemovedImage(client: Client, { namespace, name, image }: RecordedBuild): Promise<boolean> {
-  const tags = (await findConfigMap(client, recordOf(namespace)))?.data?.[name]?.match(/\S+/g) ?? [];
-  return !tags.some((tag) => builtImageName(namespace, name, tag) === image);
+/**
+ * Whether an image that was built earlier may have been removed. An old, unused image counts even if it is recorded,
+ * because it stays in the record until the last node has removed it.
+ */
+export async function isRemovedImage(client: Client, build: RecordedBuild): Promise<boolean> {
+  const { images } = await readRecord(client, build);
+  if (!oldImagesOf(images).includes(build.image)) return !images.includes(build.image);
+  return (await findUnused(client, build.namespace, [build.image])).unused.length > 0;
 }
-
-const recordOf = (namespace: string) => ({ namespace: "kube-system", name: `wherry-built-images-${namespace}` });
 
 const findConfigMap = (client: Client, metadata: { readonly namespace: string; readonly name: string }) =>
   client.get(configMapKind, metadata).catch((error: unknown) => {
@@ -71,44 +81,52 @@ const findConfigMap = (client: Client, metadata: { readonly namespace: string; r
   });
 
 /**
- * Updates the recorded images for one image name, which are ordered from oldest to newest. The record is a ConfigMap in
+ * Reads the recorded images for one image name, which are ordered from oldest to newest. The record is a ConfigMap in
  * kube-system, so that the namespace's users cannot influence which images are removed. It stores only the tags.
  */
+async function readRecord(client: Client, { namespace, name }: BuildName) {
+  const metadata = { namespace: "kube-system", name: `wherry-built-images-${namespace}` };
+  const record = await findConfigMap(client, metadata);
+  const tags = new Map(Object.entries(record?.data ?? {})).get(name)?.match(/\S+/g) ?? [];
+  return { metadata, record, images: tags.map((tag) => builtImageName(namespace, name, tag)) };
+}
+
 async function updateRecord(
   client: Client,
-  { namespace, name }: RecordedBuild,
+  build: BuildName,
   change: (images: readonly string[]) => string[],
-): Promise<string[]> {
-  const metadata = recordOf(namespace);
+): Promise<void> {
   for (let attempt = 1; ; attempt++) {
-    const record = await findConfigMap(client, metadata);
-    const tags = record?.data?.[name]?.match(/\S+/g) ?? [];
-    const images = change(tags.map((tag) => builtImageName(namespace, name, tag)));
-    const data = { ...record?.data, [name]: images.map((image) => image.split(":")[1]).join("\n") };
+    const { metadata, record, images } = await readRecord(client, build);
+    const tags = change(images).map((image) => image.split(":")[1]);
+    const data = { ...record?.data, [build.name]: tags.join("\n") };
     try {
       if (record) await client.update(configMapKind, { ...editable(record), data });
       else await client.create(configMapKind, { metadata, data });
-      return images;
+      return;
     } catch (error) {
       if (attempt === maxWriteAttempts || !(isConflict(error) || isAlreadyExists(error))) throw error;
     }
   }
 }
 
-interface References {
-  readonly names: Set<string>;
+interface Usage {
+  readonly unused: readonly string[];
   /** Image IDs and digests. A rollback may use one in place of a name, and only a node can resolve it. */
-  readonly ids: Set<string>;
+  readonly referencedIds: readonly string[];
 }
 
-/** Returns the images that any workload, release or ConfigMap refers to, or a Secret in `namespace`. */
-async function referencedImages(client: Client, namespace: string): Promise<References> {
-  const references: References = { names: new Set(), ids: new Set() };
+/** Returns those of `images` that no workload, release or ConfigMap mentions, and no Secret in `namespace`. */
+async function findUnused(client: Client, namespace: string, images: readonly string[]): Promise<Usage> {
+  const [unused, ids] = [new Set(images), new Set<string>()];
   const scan = (text: string) => {
-    for (const name of builtImagesIn(text)) references.names.add(name);
-    for (const [, id = ""] of text.matchAll(/"image":"(?:[^"@]*@)?(sha256:[0-9a-f]{64})"/g)) references.ids.add(id);
+    for (const name of builtImagesIn(text)) unused.delete(name);
+    for (const [, id = ""] of text.matchAll(/"image":"(?:[^"@]*@)?(sha256:[0-9a-f]{64})"/g)) ids.add(id);
   };
   const lists = [
+    // ConfigMaps hold the lists of releases. The list of images that the leader publishes from them is not enough,
+    // because it lags behind the releases and has a size limit.
+    () => client.listAll(configMapKind),
     () => client.listAll(deploymentKind),
     () => client.listAll(replicaSetKind),
     () => client.listAll(replicationControllerKind),
@@ -118,13 +136,14 @@ async function referencedImages(client: Client, namespace: string): Promise<Refe
     () => client.listAll(cronJobKind),
     () => client.listAll(jobKind),
     () => client.listAll(podKind),
-    // These include the lists of releases. An app is often in another namespace than its builds.
-    () => client.listAll(configMapKind),
   ];
-  for (const list of lists) for (const object of (await list()).items) scan(JSON.stringify(object));
+  for (const list of lists) {
+    if (unused.size === 0) return { unused: [], referencedIds: [] };
+    for (const object of (await list()).items) scan(JSON.stringify(object));
+  }
   const kept = await findConfigMap(client, keptImagesConfigMap);
-  for (const id of kept?.data?.[keptImagesKey]?.match(/sha256:[0-9a-f]{64}/g) ?? []) references.ids.add(id);
+  for (const id of kept?.data?.[keptImagesKey]?.match(/sha256:[0-9a-f]{64}/g) ?? []) ids.add(id);
   for (const { data = {} } of (await client.listAll(secretKind, { namespace })).items)
     for (const value of Object.values(data)) scan(Buffer.from(value, "base64").toString());
-  return references;
+  return { unused: [...unused], referencedIds: [...ids] };
 }

@@ -8,17 +8,22 @@ const maxImages = 32;
 const imageMentionPattern =
   /(?:^[ \t]*FROM[ \t]+(?:--\S+[ \t]+)?|^[ \t]*ARG[ \t]+\w+=["']?|\bfrom=|\bsyntax ?= ?)([\w.:/@-]+)/gim;
 
-/**
- * Returns the names that the build may use as images, except for other namespaces' builds. This is a text search, not
- * a parser: if it misses a name, BuildKit pulls that image from its registry.
- */
-export function mentionedImages({ dockerfile, args, contexts }: BuildSpec, namespace: string): string[] {
+/** Returns the words that may be image references. This is a text search, not a parser, so it can miss one. */
+export function imageMentions({ dockerfile, args, contexts }: BuildSpec): string[] {
   const words = [
     ...[...dockerfile.matchAll(imageMentionPattern)].map(([, word = ""]) => word),
     ...contexts.flatMap(({ image }) => image ?? []),
     ...Object.values(args),
   ];
-  const names = words.filter((word) => word.length < 512).flatMap((word) => normalizedTag(word) ?? []);
+  return [...new Set(words)].filter((word) => word.length < 512);
+}
+
+/**
+ * Returns the names that the build may use as images, except for other namespaces' builds. If a name is missing,
+ * BuildKit pulls that image from its registry.
+ */
+export function mentionedImages(spec: BuildSpec, namespace: string): string[] {
+  const names = imageMentions(spec).flatMap((word) => normalizedTag(word) ?? []);
   const isAllowed = (name: string) =>
     !name.startsWith(builtImagePrefix) || name.startsWith(`${builtImagePrefix}${namespace}/`);
   return [...new Set(names)].filter(isAllowed).slice(0, maxImages);

@@ -1,5 +1,5 @@
 /** The interface to a node's builder container. See "The builder" in ../DESIGN.md. */
-import type { EgressPolicy } from "../operations.ts";
+import type { EgressPolicy, RegistryLogin } from "../operations.ts";
 import type { BuildSpec, BuiltImage } from "../protocol.ts";
 
 export interface BuilderHost {
@@ -16,6 +16,7 @@ export interface BuilderSettings {
   /** The IPv4 addresses and CIDRs that the builder must not reach, besides the host and its other containers. */
   readonly deniedAddresses: readonly string[];
   readonly egress: EgressPolicy | undefined;
+  readonly registryLogins: readonly RegistryLogin[];
 }
 
 /** `digest` identifies the image's layers and settings. */

@@ -1,13 +1,19 @@
 /** The commands and files inside a builder. Pure. */
 import { tarEnd, tarHeader, tarPadding } from "../../../lib/tar.ts";
-import type { EgressPolicy } from "../operations.ts";
+import type { EgressPolicy, RegistryLogin } from "../operations.ts";
 import { type BuildSpec, contextDirectory } from "../protocol.ts";
+import { dockerConfigOf } from "./docker_config.ts";
 
 export const daemonSocket = "/run/wherry-builder.sock";
 /** The directory in which the context's archive is unpacked. It is in the container's writable layer. */
 export const contextsRoot = "/contexts";
-/** The directory of the Dockerfile and the secrets. It is on a tmpfs. */
+/** The directory of the Dockerfile, the secrets and the registry logins. It is on a tmpfs. */
 export const inputsRoot = "/run/inputs";
+/**
+ * The directory of buildx's settings. buildx also stores a random ID there, which identifies its contexts in BuildKit's
+ * cache. The ID is new in each builder, so BuildKit never compares a file with an earlier copy by size and mtime.
+ */
+export const dockerConfigDirectory = `${inputsRoot}/docker`;
 /** The name of the built image inside the builder. */
 export const resultTag = "wherry.invalid/result:build";
 
@@ -74,15 +80,16 @@ exec 3<&0
 wait "$daemon"
 `;
 
-/** Unpacks the archive on standard input into `directory`. */
+/** Unpacks the archive on standard input into `directory`. Further arguments are a command to run afterwards. */
 export const unpackCommand = (directory: string): string[] => [
-  ...["sh", "-c", 'mkdir -p "$0" && exec tar --extract --numeric-owner --warning=no-timestamp -f - -C "$0"'],
+  ...["sh", "-c", 'mkdir -p "$0" && tar --extract --numeric-owner --warning=no-timestamp -f - -C "$0" && exec "$@"'],
   directory,
 ];
 
 /** The archive to unpack into `inputsRoot`. */
-export function inputsArchive({ dockerfile, secrets }: BuildSpec): Uint8Array[] {
+export function inputsArchive({ dockerfile, secrets }: BuildSpec, logins: readonly RegistryLogin[]): Uint8Array[] {
   const files: [path: string, content: Uint8Array][] = [
+    ["docker/config.json", Buffer.from(JSON.stringify(dockerConfigOf(logins)))],
     ["dockerfile/Dockerfile", Buffer.from(dockerfile)],
     // This empty file overrides the context's .dockerignore, because the client has already applied the ignore rules,
     // possibly from a different file.

@@ -14,6 +14,10 @@ const reasons: readonly (readonly [RegExp, FailureReason])[] = [
   [/failed to resolve source metadata|pull access denied|failed to do request/, "BaseImageUnavailable"],
 ];
 
+const accessDenied = /access denied|unauthorized|authorization failed|403 Forbidden/i;
+const loginAdvice =
+  ". If the image is private, add a pull Secret to the imagePullSecrets of the namespace's default ServiceAccount";
+
 export function buildKitFailure(logTail: string): Failure {
   // Each line of a step's output has a prefix, so a line that starts with "ERROR:" or "Dockerfile:" comes from buildx
   // itself.
@@ -26,7 +30,9 @@ export function buildKitFailure(logTail: string): Failure {
   const cause = error.replace(/^(failed to (build|solve): )+/, "");
   const reason = reasons.find(([pattern]) => pattern.test(cause))?.[1] ?? "StepFailed";
   const summary = reason === "BaseImageUnavailable" ? "cannot get the base image: " : "";
-  const message = summary + cause.replace(/^dockerfile parse error on line \d+: /, "").slice(0, maxMessageLength);
+  const advice = reason === "BaseImageUnavailable" && accessDenied.test(cause) ? loginAdvice : "";
+  const message =
+    summary + cause.replace(/^dockerfile parse error on line \d+: /, "").slice(0, maxMessageLength) + advice;
   if (location === undefined) return { reason, message };
   return { reason, message: `Dockerfile line ${location}: ${message}`, line: Number(location) };
 }

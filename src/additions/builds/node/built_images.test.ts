@@ -33,3 +33,16 @@ test("a server stops copying an image that would fill its disk", async () => {
   const copy = images.copy(builtImageName("shop", "web", "0".repeat(32)), "agent", new AbortController().signal);
   await expect(clock.complete(copy, 60_000)).rejects.toThrow("the disk of the node server1 is nearly full");
 });
+
+test("a node does not remove the image that it has stored last under a name", async () => {
+  const runtime = {
+    imageStatus: async (id: string) => ({ id, tags: [], sizeBytes: 1, user: "" }),
+    saveImage: () => Promise.reject(new Error("not used")),
+    removeImage: async () => true,
+    loadImage: async () => {},
+  };
+  const images = new BuiltImages(runtime, new FakeNodes(new VirtualClock()).caller, async () => undefined);
+  const names = ["1", "2"].map((digit) => builtImageName("shop", "web", digit.repeat(32)));
+  for (const name of names) await images.copy(name, "agent", new AbortController().signal);
+  expect(await images.remove(names, [])).toEqual(names.slice(1));
+});

@@ -2,6 +2,7 @@
 import { badRequest } from "../../../kinds/meta/status_error.ts";
 import { verifiedArchive } from "../../../lib/images/archive.ts";
 import type { ContainerRuntime } from "../../../node/container/runtime.ts";
+import { repositoryOf } from "../../../node/images/pull_secrets.ts";
 import type { NodeCaller } from "../../rpc/operation.ts";
 import { builtImagesIn } from "../image_name.ts";
 import { downloadBuiltImage } from "../operations.ts";
@@ -40,11 +41,21 @@ export class BuiltImages {
   readonly #runtime: Runtime;
   readonly #caller: NodeCaller;
   readonly #checkDisk: DiskCheck;
+  /** The image that this node has built or copied last, by repository. */
+  readonly #latest = new Map<string, string>();
 
   constructor(runtime: Runtime, caller: NodeCaller, checkDisk: DiskCheck) {
     this.#runtime = runtime;
     this.#caller = caller;
     this.#checkDisk = checkDisk;
+  }
+
+  /**
+   * Protects the image from `remove` until the node gets another image of the same name. A build can produce an old
+   * image again, just after a server has selected that image for removal.
+   */
+  markLatest(image: string): void {
+    this.#latest.set(repositoryOf(image), image);
   }
 
   archive(image: string, signal: AbortSignal): Promise<AsyncIterable<Uint8Array>> {
@@ -56,18 +67,20 @@ export class BuiltImages {
    * archive is not allowed to set any other tag.
    */
   async copy(image: string, from: string, signal: AbortSignal): Promise<void> {
-    if ((await this.#runtime.imageStatus(requireBuiltImageName(image))) !== undefined) return;
+    this.markLatest(requireBuiltImageName(image));
+    if ((await this.#runtime.imageStatus(image)) !== undefined) return;
     const archive = await this.#caller.stream(from, downloadBuiltImage, { image }, signal);
     await this.#runtime.loadImage(verifiedArchive(withinDisk(archive, this.#checkDisk), { rename: image }), signal);
   }
 
-  /** Returns the images that were not removed, because a container uses them or they have one of `keptIds`. */
+  /** Returns the images that were not removed, because they are in use, are the latest, or have one of `keptIds`. */
   async remove(images: readonly string[], keptIds: readonly string[]): Promise<string[]> {
     const inUse: string[] = [];
     for (const image of images) {
       const found = await this.#runtime.imageStatus(requireBuiltImageName(image));
       const isKept = found !== undefined && keptIds.includes(found.id);
-      if (isKept || !(await this.#runtime.removeImage(image))) inUse.push(image);
+      const isLatest = this.#latest.get(repositoryOf(image)) === image;
+      if (isKept || isLatest || !(await this.#runtime.removeImage(image))) inUse.push(image);
     }
     return inUse;
   }

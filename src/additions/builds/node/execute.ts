@@ -18,6 +18,7 @@ import type { Builder, BuilderHost } from "./builder.ts";
 import { buildKitFailure } from "./buildkit_failure.ts";
 import type { BuildCaches } from "./cache.ts";
 import type { ContextUpload } from "./context_upload.ts";
+import { loginSecretsOf } from "./docker_config.ts";
 import { lowDiskError, memoryLimitOf, type NodeResources, outOfMemoryError, shortageOf } from "./resources.ts";
 
 export interface ExecuteOptions {
@@ -47,14 +48,16 @@ const watchIntervalMs = 250;
 export async function executeBuild(options: ExecuteOptions, build: RunningBuild): Promise<BuiltImage> {
   const { nodeName, settings, host, caches, clock } = options;
   const { job, stop } = build;
+  const { registryLogins = [] } = job;
   const memory = memoryLimitOf(await options.measure(), settings.memoryBytes);
   const builder = await host.start({
     cacheDirectory: await caches.open(job.namespaceUid),
     memoryBytes: memory.bytes,
     deniedAddresses: job.deniedAddresses,
     egress: job.egress,
+    registryLogins,
   });
-  const buildLog = new BuildLog(Object.values(job.spec.secrets));
+  const buildLog = new BuildLog([...Object.values(job.spec.secrets), ...loginSecretsOf(registryLogins)]);
   const sendLog = () => {
     const text = buildLog.read();
     if (text !== "") build.report({ type: "log", text });

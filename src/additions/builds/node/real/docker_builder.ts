@@ -19,6 +19,7 @@ import {
   buildCommand,
   contextsRoot,
   daemonSocket,
+  dockerConfigDirectory,
   firewallRules,
   inputsArchive,
   inputsRoot,
@@ -83,6 +84,7 @@ class DockerBuilder implements Builder {
   readonly #startedAtMs: number;
   #id = "";
   #pid = 0;
+  #registryLogins: BuilderSettings["registryLogins"] = [];
   #attachment: RuntimeStream | undefined;
   #connection: DockerConnection | undefined;
   #hasExited = false;
@@ -99,6 +101,7 @@ class DockerBuilder implements Builder {
   }
 
   async start(requestedSettings: BuilderSettings): Promise<Builder> {
+    this.#registryLogins = requestedSettings.registryLogins;
     try {
       const deniedAddresses = [...requestedSettings.deniedAddresses, ...(await this.#hostAddresses())];
       const settings = { ...requestedSettings, deniedAddresses };
@@ -149,27 +152,34 @@ class DockerBuilder implements Builder {
     this.#hasExited = true;
   }
 
-  unpack(archive: AsyncIterable<Uint8Array>): Promise<void> {
-    return this.#unpackInto(contextsRoot, archive);
+  async unpack(archive: AsyncIterable<Uint8Array>): Promise<void> {
+    let errors = "";
+    const hasSucceeded = await this.#run(unpackCommand(contextsRoot), archive, (bytes) => {
+      errors = (errors + Buffer.from(bytes).toString()).slice(-maxErrorLength);
+    });
+    if (!hasSucceeded) throw new Error(`cannot unpack the context: ${errors.trim() || this.#output}`);
   }
 
-  async #unpackInto(directory: string, archive: AsyncIterable<Uint8Array> | Iterable<Uint8Array>): Promise<void> {
-    const tar = await this.#processes.exec(this.#id, { command: unpackCommand(directory), stdin: true, tty: false });
-    let errors = "";
-    const readErrors = async () => {
-      for await (const { bytes } of tar.output)
-        errors = (errors + Buffer.from(bytes).toString()).slice(-maxErrorLength);
+  /** Runs a command in the builder, and returns whether it succeeded. */
+  async #run(
+    command: readonly string[],
+    input: AsyncIterable<Uint8Array> | Iterable<Uint8Array>,
+    onOutput: (bytes: Uint8Array) => void,
+  ): Promise<boolean> {
+    const child = await this.#processes.exec(this.#id, { command, stdin: true, tty: false });
+    const read = async () => {
+      for await (const { bytes } of child.output) onOutput(bytes);
     };
     const write = async () => {
-      for await (const chunk of archive) if (chunk.length > 0) await tar.writeStdin(chunk);
-      tar.endStdin();
+      for await (const chunk of input) if (chunk.length > 0) await child.writeStdin(chunk);
+      child.endStdin();
     };
     try {
-      const reading = readErrors();
+      const reading = read();
       await Promise.race([reading, write().then(() => reading)]);
-      if ((await tar.exitCode) !== 0) throw new Error(`cannot unpack the context: ${errors.trim() || this.#output}`);
+      return (await child.exitCode) === 0;
     } finally {
-      tar.close();
+      child.close();
     }
   }
 
@@ -197,10 +207,8 @@ class DockerBuilder implements Builder {
   }
 
   async build(spec: BuildSpec, onOutput: (bytes: Uint8Array) => void): Promise<BuildResult | undefined> {
-    await this.#unpackInto(inputsRoot, inputsArchive(spec));
-    const buildx = await this.#processes.exec(this.#id, { command: buildCommand(spec), stdin: false, tty: false });
-    for await (const { bytes } of buildx.output) onOutput(bytes);
-    if ((await buildx.exitCode) !== 0) return undefined;
+    const command = [...unpackCommand(inputsRoot), ...buildCommand(spec)];
+    if (!(await this.#run(command, inputsArchive(spec, this.#registryLogins), onOutput))) return undefined;
     const image = InspectedImage.parse(await this.#daemon.request("GET", `/images/${resultTag}/json`));
     return {
       digest: contentDigestOf(image) ?? image.Id,
@@ -291,6 +299,7 @@ function containerBody(
     Env: [
       "PATH=/programs:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin",
       `DOCKER_HOST=unix://${daemonSocket}`,
+      `DOCKER_CONFIG=${dockerConfigDirectory}`,
       "HOME=/run/home",
       "BUILDX_NO_DEFAULT_ATTESTATIONS=1",
       // Otherwise buildx would run git with the configuration of a .git directory in the context.

@@ -1,0 +1,43 @@
+import { expect, test } from "bun:test";
+import { Client } from "../../../client/client.ts";
+import { secretKind } from "../../../kinds/core/secret.ts";
+import { serviceAccountKind } from "../../../kinds/core/service_account.ts";
+import { VirtualClock } from "../../../sim/clock.ts";
+import { FakeApi } from "../../../sim/fake_api.ts";
+import { SeededRandom } from "../../../sim/random.ts";
+import { dockerConfigOf } from "../node/docker_config.ts";
+import { BuildSpec } from "../protocol.ts";
+import { readRegistryLogins } from "./registry_logins.ts";
+
+/** Returns the user name for each key of the builder's Docker config. `users` has those of the pull Secret. */
+async function usersOfBuild(users: Record<string, string>, dockerfile: string, namespace = "shop") {
+  const client = new Client(new FakeApi(new VirtualClock(), new SeededRandom(1)));
+  for (const [name, entries] of Object.entries({ listed: users, unlisted: { "other.example": "other" } })) {
+    const auths = Object.fromEntries(Object.entries(entries).map(([key, username]) => [key, { username }]));
+    const data = { ".dockerconfigjson": btoa(JSON.stringify({ auths })) };
+    await client.create(secretKind, { metadata: { namespace: "shop", name }, data });
+  }
+  const imagePullSecrets = [{ name: "missing" }, { name: "listed" }];
+  await client.create(serviceAccountKind, { metadata: { namespace: "shop", name: "default" }, imagePullSecrets });
+  const { auths } = dockerConfigOf(
+    await readRegistryLogins(client, namespace, BuildSpec.parse({ name: "web", dockerfile })),
+  );
+  return Object.fromEntries(Object.entries(auths).map(([key, { auth }]) => [key, atob(auth).split(":")[0]]));
+}
+
+test("uses only the Secrets that the default ServiceAccount of the build's namespace lists", async () => {
+  const users = { "https://r.example:5000/v2/": "ann" };
+  expect(await usersOfBuild(users, "FROM other.example/base")).toEqual({ "r.example:5000": "ann" });
+  expect(await usersOfBuild(users, "FROM r.example:5000/base", "bank")).toEqual({});
+});
+
+test("matches wildcards and paths as for a pod", async () => {
+  const users = { "*.cloud.example": "ann", "r.example": "bob", "r.example/team": "cy" };
+  const dockerfile = `FROM eu.cloud.example/base@sha256:${"0".repeat(64)}\r\nCOPY --from=r.example/team/tools:1 / /`;
+  expect(await usersOfBuild(users, dockerfile)).toEqual({ "eu.cloud.example": "ann", "r.example": "cy" });
+  expect(await usersOfBuild(users, "FROM $COMPUTED")).toEqual({ "r.example": "bob" });
+});
+
+test("stores a Docker Hub login under the key that buildx reads", async () => {
+  expect(await usersOfBuild({ "docker.io": "ann" }, "FROM ann/base")).toEqual({ "https://index.docker.io/v1/": "ann" });
+});

@@ -1,0 +1,21 @@
+/** The Docker config from which buildx reads registry logins. Pure. */
+import type { RegistryLogin } from "../operations.ts";
+
+interface DockerConfig {
+  readonly auths: Readonly<Record<string, { readonly auth: string; readonly identitytoken: string | undefined }>>;
+}
+
+const base64 = (text: string) => Buffer.from(text).toString("base64");
+/** Docker rejects the entire config if a user name is empty, which it may be beside an identity token. */
+const authOf = ({ username, password }: RegistryLogin) => (username === "" ? "" : base64(`${username}:${password}`));
+const keyOf = ({ registry }: RegistryLogin) => (registry === "docker.io" ? "https://index.docker.io/v1/" : registry);
+
+export const dockerConfigOf = (logins: readonly RegistryLogin[]): DockerConfig => ({
+  auths: Object.fromEntries(
+    logins.map((login) => [keyOf(login), { auth: authOf(login), identitytoken: login.identityToken }]),
+  ),
+});
+
+/** The values to mask in the log, in base64. A registry's error message may quote them. */
+export const loginSecretsOf = (logins: readonly RegistryLogin[]): string[] =>
+  logins.flatMap((login) => [login.password, login.identityToken ?? "", authOf(login)]).map(base64);
