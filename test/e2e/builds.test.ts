@@ -12,6 +12,7 @@ import { type CommandResult, eventually, must } from "./support/command.ts";
 import { composeBuildProject } from "./support/compose_build_project.ts";
 import { installedCompose } from "./support/docker_compose.ts";
 import { DockerInNamespace, TestNetwork } from "./support/docker_in_namespace.ts";
+import { type TimedResponse, underHttpLoad } from "./support/http_load.ts";
 import { executable } from "./support/node_under_test.ts";
 
 setDefaultTimeout(600_000);
@@ -19,6 +20,7 @@ setDefaultTimeout(600_000);
 const [serverIp, agentIp, outsideIp] = ["192.0.2.11", "192.0.2.12", "192.0.2.20"];
 const secret = "correct-horse-battery";
 const compose = await installedCompose();
+const [registry, registryPassword] = [`${outsideIp}:5000`, "made-for-the-test"];
 let network: TestNetwork;
 let server: DockerInNamespace;
 let agent: DockerInNamespace;
@@ -51,20 +53,34 @@ async function build(name: string, lines: readonly string[], ...flags: string[])
   return server.wherry("build", await project(name, { Dockerfile: lines.join("\n") }), ...flags);
 }
 
-function serveHttp(host: DockerInNamespace): void {
-  const program = 'Bun.serve({ port: 8000, hostname: "0.0.0.0", fetch: () => new Response("hello") })';
-  webServers.push(spawn("nsenter", [`--net=/var/run/netns/${host.name}`, process.execPath, "-e", program]));
+function startBun(host: DockerInNamespace, ...args: string[]): void {
+  webServers.push(spawn("nsenter", [`--net=/var/run/netns/${host.name}`, process.execPath, ...args]));
 }
 
-/** Starts a build that never ends, and waits until its step runs. */
+function serveHttp(host: DockerInNamespace): void {
+  startBun(host, "-e", 'Bun.serve({ port: 8000, hostname: "0.0.0.0", fetch: () => new Response("hello") })');
+}
+
+/** Starts a build that spins on all cores without end, and waits until its step runs. */
 async function startEndlessBuild(...flags: string[]): Promise<{ readonly result: Promise<CommandResult> }> {
-  const result = build("endless", ["FROM busybox:1.36", "RUN sleep 86399"], ...flags);
+  const step = "RUN for _ in $(seq $(nproc)); do /bin/md5sum /dev/zero & done; wait";
+  const directory = await project("endless", { Dockerfile: `FROM busybox:1.36\nCOPY page /\n${step}`, page: "old" });
+  const result = server.client(executable, ["build", directory, ...flags], { timeoutMs: 500_000 });
   await eventually(
     "the step to run",
-    async () => (await docker(agent, "top", (await builders(agent)).trim())).includes("sleep 86399"),
+    async () => /md5sum \/dev\/zero *$/m.test(await docker(agent, "top", (await builders(agent)).trim())),
     300_000,
   );
   return { result };
+}
+
+/** Sends requests to a pod on the node that builds while `work` runs. Expects no failed request and no restart. */
+async function besideAppUnderLoad(work: (responses: readonly TimedResponse[]) => Promise<void>): Promise<void> {
+  await wherry("wait", "pod/neighbor", "--for=condition=Ready", "--timeout=300s");
+  const url = `http://${await wherry("get", "service", "neighbor", "-o", "jsonpath={.spec.clusterIP}")}/`;
+  const responses = await underHttpLoad({ networkNamespace: server.name, url, pauseMs: 20 }, work);
+  expect(responses.filter(({ text }) => text !== "one")).toEqual([]);
+  expect(await wherry("get", "pods", "-o", "jsonpath={..restartCount}")).toBe("0 0");
 }
 
 async function buildShop(page: string): Promise<CommandResult> {
@@ -102,8 +118,10 @@ describe.skipIf(!isDebian)("wherry build (needs Debian's buildx)", () => {
     agent = await DockerInNamespace.create("wherry-b2", { address: agentIp, network });
     outside = await DockerInNamespace.create("wherry-b3", { address: outsideIp, network });
     for (const host of [agent, outside]) serveHttp(host);
+    startBun(outside, join(import.meta.dirname, "programs/private_registry.ts"), "5000", `ann:${registryPassword}`);
     // The outside host has no DNS server, so a lookup fails at once.
-    await Promise.all([server, agent].map((host) => host.startDocker([...dockerdCommand(), `--dns=${outsideIp}`])));
+    const dockerd = [...dockerdCommand(), `--dns=${outsideIp}`, `--insecure-registry=${registry}`];
+    await Promise.all([server, agent].map((host) => host.startDocker(dockerd)));
     await Promise.all([agent.importImage("busybox:1.36"), server.startNode({ program, timeoutMs: 300_000 })]);
     const token = await wherry("token", "create", "--role", "agent");
     const flags = ["--agent", "--server", `https://${serverIp}:6443`, "--token", token, "--build-memory", "300Mi"];
@@ -137,6 +155,8 @@ describe.skipIf(!isDebian)("wherry build (needs Debian's buildx)", () => {
     expect(await builders(agent)).toBe("");
 
     await wherry("run", "shop", `--image=${shopImage}`, "--port=80", "--expose");
+    const onAgent = JSON.stringify({ spec: { nodeName: agent.name } });
+    await wherry("run", "neighbor", `--image=${shopImage}`, "--port=80", "--expose", `--overrides=${onAgent}`);
     await wherry("wait", "pod/shop", "--for=condition=Ready", "--timeout=300s");
     const files = await wherry("exec", "shop", "--", "sh", "-c", "ls -A /www; cat /www/greeting /www/length");
     expect(files.split("\n")).toEqual(["greeting", "index.html", "keep.log", "length", "logo.txt", "a, b", "21"]);
@@ -240,23 +260,53 @@ echo "= OOM score: $(cat /proc/self/oom_score_adj)"`,
     expect(stderr).toContain('cannot create resource "builds" in API group "wherry" in the namespace "default"');
   });
 
-  test("stops a step that allocates without end, and restarts no pod", async () => {
-    const { stderr } = await build("greedy", ["FROM busybox:1.36", "RUN tail /dev/zero"]);
-    expect(stderr).toMatch(/error: the build ran out of memory: its limit on wherry-b2 is 300Mi.*--build-memory/);
-    expect(await wherry("get", "pod", "shop", "-o", "jsonpath={..restartCount}")).toBe("0");
+  test("pulls a private base image with the pull Secret of its namespace, which no step can read", async () => {
+    const login = [`--docker-server=${registry}`, "--docker-username=ann", `--docker-password=${registryPassword}`];
+    await wherry("create", "secret", "docker-registry", "login", ...login);
+    await wherry("patch", "serviceaccount", "default", "-p", '{"imagePullSecrets":[{"name":"login"}]}');
+    const lines = [
+      ...[`FROM ${registry}/base:1 AS base`, "FROM busybox:1.36", "COPY --from=base /private /"],
+      'RUN env && echo "configs: [$(find / -path /proc -prune -o -path /sys -prune -o -name config.json -print)]"',
+    ];
+    const { code, stdout, stderr } = await build("private", lines, "--no-cache", "--label=team=a, b");
+    expect({ code, stderr }).toMatchObject({ code: 0, stderr: expect.stringContaining("configs: []") });
+    for (const text of [registryPassword, "***"]) expect(stderr).not.toContain(text);
+    expect(await docker(server, "inspect", "-f", "{{.Config.Labels.team}}", stdout.trim())).toBe("a, b\n");
+    const foreign = await build("private", lines, "-n", "tenant");
+    expect(foreign.stderr).toMatch(/error: Dockerfile line 1: cannot get the base image.*imagePullSecrets/);
+  });
+
+  test("reports the line of a Dockerfile error", async () => {
+    const { stderr } = await build("typo", ["FROM scratch", "RUNN true"]);
+    expect(stderr).toContain("error: Dockerfile line 2: unknown instruction: RUNN");
+  });
+
+  test("stops a step that allocates without end, and an app beside it keeps serving", async () => {
+    await besideAppUnderLoad(async () => {
+      const { stderr } = await build("greedy", ["FROM busybox:1.36", "RUN tail /dev/zero"]);
+      expect(stderr).toMatch(/error: the build ran out of memory: its limit on wherry-b2 is 300Mi.*--build-memory/);
+    });
     expect(await builders(agent)).toBe("");
   });
 
-  test("cancels an older build with the same key, and reports the line of a Dockerfile error", async () => {
-    const asDeveloper = ["--key=shop", "--as=dev", "-n", "tenant"];
-    const older = await startEndlessBuild(...asDeveloper);
-    const limits = "{{with .HostConfig}}{{.Memory}} {{.MemorySwap}} {{.CpuShares}}{{end}}";
-    expect(await docker(agent, "inspect", "-f", limits, (await builders(agent)).trim())).toBe(
-      "314572800 314572800 2\n",
-    );
-    const newer = await build("typo", ["FROM scratch", "RUNN true"], ...asDeveloper);
-    expect((await older.result).stderr).toContain("error: the build was cancelled, because a newer build replaces it");
-    expect(newer.stderr).toContain("error: Dockerfile line 2: unknown instruction: RUNN");
+  test("an app keeps serving beside a step that spins on all cores, until a newer build cancels it", async () => {
+    await besideAppUnderLoad(async (responses) => {
+      const asDeveloper = ["--key=shop", "--as=dev", "-n", "tenant"];
+      const older = await startEndlessBuild(...asDeveloper);
+      const count = responses.length;
+      const limits = "{{with .HostConfig}}{{.Memory}} {{.MemorySwap}} {{.CpuShares}}{{end}}";
+      expect(await docker(agent, "inspect", "-f", limits, (await builders(agent)).trim())).toBe(
+        "314572800 314572800 2\n",
+      );
+      await eventually("responses while the step spins", () => responses.length > count + 50, 120_000);
+      // A cancelled build leaves its context in the cache, and this file has the same size and modification time.
+      await project("endless", { page: "new" });
+      const newer = await build("endless", ["FROM busybox:1.36", "COPY page /", "RUN grep new /page"], ...asDeveloper);
+      expect(newer).toMatchObject({ code: 0 });
+      expect((await older.result).stderr).toContain(
+        "error: the build was cancelled, because a newer build replaces it",
+      );
+    });
   });
 
   test("reports a node that is killed during a build, and leaves no builder behind", async () => {
