@@ -19,6 +19,7 @@ const scripts: Readonly<Record<string, string>> = {
   failover: join(import.meta.dirname, "failover.ts"),
   scale: join(import.meta.dirname, "scale", "main.ts"),
   volumes: join(import.meta.dirname, "volumes", "main.ts"),
+  deploy: join(import.meta.dirname, "deploy", "main.ts"),
 };
 const known = ["start", "idle", "pods", "churn", ...Object.keys(scripts)];
 const usage = `Usage: bun run bench [NAME...] [OPTIONS]
@@ -35,7 +36,7 @@ Options:
   --installed-docker  With pods, churn or "--against kubernetes", use the installed Docker whatever its version
   --json          Print JSON
 
-The store, api, scale and volumes benchmarks have other options: see "bun run bench NAME --help".`;
+The store, api, scale, volumes and deploy benchmarks have other options: see "bun run bench NAME --help".`;
 
 function usageError(text: string): never {
   console.error(`error: ${text}\n\n${usage}`);
@@ -45,7 +46,7 @@ function usageError(text: string): never {
 const args = process.argv.slice(2);
 // "watch" is an alias for one load of the API benchmark.
 if (args[0] === "watch") args.splice(0, 1, "api", "--no-in-process", "--operations", "event to 1000 watchers");
-if (args[0] === "store" || args[0] === "api" || args[0] === "scale" || args[0] === "volumes") {
+if (args[0] !== undefined && ["store", "api", "scale", "volumes", "deploy"].includes(args[0])) {
   const script = scripts[args[0]] ?? "";
   process.exit(spawnSync(process.execPath, [script, ...args.slice(1)], { stdio: "inherit" }).status ?? 1);
 }

@@ -1,0 +1,138 @@
+/** Compares a deploy from Git with `docker compose up --build`. The method is in docs/internals/benchmarks.md. */
+import { parseArgs } from "node:util";
+import { pathForBuilds } from "../../scripts/docker_releases.ts";
+import { describeError } from "../../src/env/log.ts";
+import { installedCompose } from "../../test/e2e/support/docker_compose.ts";
+import { DockerInNamespace } from "../../test/e2e/support/docker_in_namespace.ts";
+import { GitServer } from "../../test/e2e/support/git_server.ts";
+import { executable } from "../../test/e2e/support/node_under_test.ts";
+import { UserShell } from "../../test/e2e/support/user_shell.ts";
+import { anonymousSize, type Measurement, median, print, processesOf, proportionalSetSize } from "../stats.ts";
+import { composeDeployer, type Deployer, wherryDeployer } from "./deployers.ts";
+import { type DeployResult, measureDeploy } from "./measure.ts";
+
+const usage = `Usage: bun run bench deploy [OPTIONS]
+
+Needs root, Debian, Docker, and micromamba to install Docker Compose.
+
+Options:
+  --runs N          Runs of each measurement (default: 3)
+  --seconds N       Duration of the idle period and of the spinning build step (default: 3)
+  --rest-seconds N  Idle time before memory is measured (default: 40)
+  --megabytes N     Size of a cached layer that stands for the app's dependencies (default: 1)
+  --json            Print JSON`;
+
+function usageError(text: string): never {
+  console.error(`error: ${text}\n\n${usage}`);
+  process.exit(2);
+}
+
+function parse() {
+  try {
+    return parseArgs({
+      options: {
+        runs: { type: "string", default: "3" },
+        seconds: { type: "string", default: "3" },
+        "rest-seconds": { type: "string", default: "40" },
+        megabytes: { type: "string", default: "1" },
+        json: { type: "boolean", default: false },
+        help: { type: "boolean", short: "h", default: false },
+      },
+    });
+  } catch (error) {
+    usageError(describeError(error));
+  }
+}
+
+const { values } = parse();
+if (values.help) {
+  console.log(usage);
+  process.exit(0);
+}
+const count = (name: "runs" | "seconds" | "rest-seconds" | "megabytes") =>
+  /^[1-9]\d*$/.test(values[name])
+    ? Number(values[name])
+    : usageError(`--${name} "${values[name]}" must be a whole number above 0`);
+const [runs, seconds, restSeconds, megabytes] = [
+  count("runs"),
+  count("seconds"),
+  count("rest-seconds"),
+  count("megabytes"),
+];
+const composePath = (await installedCompose()) ?? usageError("Docker Compose cannot be installed");
+process.env.PATH = pathForBuilds();
+const host = await DockerInNamespace.create(`wbenchd${process.pid.toString(36)}`);
+const git = await GitServer.start({ networkNamespace: host.name });
+
+const report = (title: string, results: readonly Measurement[]) => print(`deploy, ${title}`, results, values.json);
+const sum = (numbers: readonly number[]) => numbers.reduce((total, value) => total + value, 0);
+
+/** The memory of Wherry's processes, in MB. */
+async function memoryAtRest(): Promise<{ readonly PSS: number; readonly anonymous: number }> {
+  await Bun.sleep(restSeconds * 1000);
+  const pids = processesOf(executable, host.directory);
+  return { PSS: sum(pids.map(proportionalSetSize)) / 1e6, anonymous: sum(pids.map(anonymousSize)) / 1e6 };
+}
+
+const tools = ["Wherry", "Compose"] as const;
+type Tool = (typeof tools)[number];
+
+/** Alternates between the tools, so that other work on the host affects both alike. */
+async function measureBoth(
+  deployers: Readonly<Record<Tool, Deployer>>,
+  spinSeconds: number,
+): Promise<Record<Tool, DeployResult[]>> {
+  const results: Record<Tool, DeployResult[]> = { Wherry: [], Compose: [] };
+  for (let run = 0; run < runs; run++)
+    for (const tool of tools) results[tool].push(await measureDeploy(host.name, git, deployers[tool], spinSeconds));
+  return results;
+}
+
+const medianOf = (results: readonly DeployResult[], field: keyof DeployResult) =>
+  median(results.map((result) => result[field]));
+
+function comparison(name: string, value: number, unit: string, baseName: string, base: number): Measurement {
+  return { name, value, unit, against: `${baseName} ${base.toFixed(2)}, ratio ${(value / base).toFixed(2)}` };
+}
+
+try {
+  await host.startDocker();
+  await host.importImage("busybox:1.36");
+  const shell = await UserShell.at(host);
+  await shell.startNode();
+  const Compose = await composeDeployer(shell, git, megabytes, composePath);
+  await shell.run("wherry run baseline --image=busybox:1.36 --port=80 --expose -- httpd -f");
+  const before = await memoryAtRest();
+  await shell.run("wherry delete pod,service baseline --grace-period=1 --wait=false");
+  const deployers = { Wherry: await wherryDeployer(shell, git, megabytes), Compose };
+
+  const quick = await measureBoth(deployers, 0);
+  const [own, other] = [medianOf(quick.Wherry, "seconds"), medianOf(quick.Compose, "seconds")];
+  report("from push to the new page", [
+    comparison("Wherry", own, "s", "Compose", other),
+    { name: "longer than Compose", value: own - other, unit: "s", against: "aim 3" },
+  ]);
+
+  const heavy = await measureBoth(deployers, seconds);
+  const latencyOf = (tool: Tool) =>
+    comparison(tool, medianOf(heavy[tool], "busyP99Ms"), "ms", "idle", medianOf(heavy[tool], "idleP99Ms"));
+  report("the app's p99 latency during a build (aim: a ratio below 2)", tools.map(latencyOf));
+  const failuresOf = (tool: Tool) => sum([...quick[tool], ...heavy[tool]].map(({ failedRequests }) => failedRequests));
+  report(
+    "failures in all runs",
+    tools.map((tool) => ({ name: tool, value: failuresOf(tool), unit: "requests" })),
+  );
+
+  const after = await memoryAtRest();
+  const memory = (["PSS", "anonymous"] as const).map((kind) =>
+    comparison(kind, after[kind], "MB", "before", before[kind]),
+  );
+  report("Wherry's memory at rest after the builds", memory);
+} catch (error) {
+  console.error(host.nodeLog().slice(-4000));
+  throw error;
+} finally {
+  await git.destroy();
+  await host.destroy();
+}
+process.exit(0);
