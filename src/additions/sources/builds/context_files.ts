@@ -1,4 +1,4 @@
-/** Serves a fetched commit as build contexts. There is no work tree, and only a few megabytes are in memory at a time. */
+/** Serves a fetched commit as build contexts. There is no work tree, and files are read as they are uploaded. */
 import { type Clock, sleep } from "../../../env/clock.ts";
 import type { LocalEntry } from "../../../env/local_files.ts";
 import { buildFailed, maxRequestBytes } from "../../builds/protocol.ts";

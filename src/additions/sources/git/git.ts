@@ -46,7 +46,7 @@ export interface FetchedCommit {
   readBlobs(blobs: readonly TreeEntry[]): Promise<ReadonlyMap<string, Uint8Array>>;
   /** Reads one blob in chunks, without holding all of it in memory. */
   streamBlob(blob: TreeEntry): AsyncIterable<Uint8Array>;
-  /** Stops counting this commit towards the limit of concurrent fetches. Call it before a long wait, such as a build. */
+  /** Stops counting this commit towards the limit of concurrent fetches. Call it before a build. */
   releaseSlot?(): void;
 }
 
