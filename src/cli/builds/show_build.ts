@@ -3,12 +3,14 @@ import type { PackedContext } from "../../additions/builds/context/pack.ts";
 import type { BuildEvent } from "../../additions/builds/protocol.ts";
 import { formatBytes } from "../../lib/byte_size.ts";
 import type { Cli } from "../cli.ts";
-import { withProgress } from "../images/progress.ts";
+import { clearProgress, withProgress } from "../images/progress.ts";
 
 export const archiveWithProgress = (cli: Cli, context: PackedContext) =>
   withProgress(cli, "Uploading", context.sizeBytes, context.archive());
 
 export async function showBuildEvent(cli: Cli, event: BuildEvent, context: PackedContext): Promise<void> {
+  // An event can arrive during the upload, when the cursor is at the end of the progress line.
+  await clearProgress(cli);
   if (event.type === "log") await cli.env.terminal.writeError(event.text);
   else if (event.type === "warning") await cli.warn(`Warning: ${event.message}`);
   else if (event.type === "upload")

@@ -185,7 +185,10 @@ export async function ensureNamespace(cli: Cli, { target, bundle }: ComposeDeplo
 const actionLabels = { created: "Created", configured: "Updated", unchanged: "Unchanged", deleted: "Removed" };
 
 export interface DeployOptions
-  extends Pick<ApplyBundleOptions, "allow" | "awaited" | "prunes" | "mustRecreate" | "onPreviewed"> {
+  extends Pick<
+    ApplyBundleOptions,
+    "allow" | "awaited" | "awaitsReplacement" | "prunes" | "mustRecreate" | "onPreviewed"
+  > {
   readonly signal?: AbortSignal | undefined;
   /** Reports only changes and errors. */
   readonly isQuiet?: boolean | undefined;
@@ -237,7 +240,7 @@ export async function applyDeployment(
     await releaseHeldPorts(cli, bundle.manifests.filter(only));
   };
   const applying = applyBundle({ ...context, report, signal }, bundle, {
-    awaitsReplacement: true,
+    awaitsReplacement: options.awaitsReplacement ?? true,
     only,
     allow,
     awaited,

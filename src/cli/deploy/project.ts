@@ -43,7 +43,7 @@ export async function deployProject(
   for (const note of deployment.composed.notes) await cli.warn(`note: ${note}`);
   const { api } = await cli.session();
   const onPreviewed = () => recordBuilds(api, target, builds, images);
-  const result = await applyDeployment(cli, deployment, { ...options, onPreviewed });
+  const result = await applyDeployment(cli, deployment, { ...options, onPreviewed, awaitsReplacement: false });
   return { name: target.name, bundle: deployment.bundle, result, variables: target.definition.settings?.variables };
 }
 

@@ -22,6 +22,10 @@ export async function* withProgress(
     drawnMs = nowMs;
     await terminal.writeError(`\r${progressText(label, sent, totalBytes, nowMs - startMs)}\u001b[K`);
   }
+  await clearProgress(cli);
+}
+
+export async function clearProgress({ env: { terminal } }: Cli): Promise<void> {
   if (terminal.outputIsTerminal) await terminal.writeError("\r\u001b[K");
 }
 
