@@ -65,6 +65,9 @@ export function parseTimestamp(line: string): { readonly time: string; readonly 
     : { time: `${seconds}.${fraction.padEnd(9, "0")}Z`, text: line.slice(timestampPrefix.length) };
 }
 
+/** The page shows this many characters from the end of a build log. */
+export const maxShownLogLength = 200_000;
+
 /** Removes terminal escape sequences, such as colours, and the other control characters except tabs and newlines. */
 export const withoutEscapes = (text: string): string =>
   // biome-ignore lint/suspicious/noControlCharactersInRegex: an escape sequence starts with ESC

@@ -4,18 +4,23 @@ import { objectText } from "../../../../sources/source_text.ts";
 import { whoAmI } from "../../api.ts";
 import { AppStatus, Card, Command, Failure } from "../../components.tsx";
 import { linkTo, usePolled } from "../../hooks.ts";
+import type { App } from "../../model/apps.ts";
 import { originOf } from "../../model/origins.ts";
-import { projectsOf } from "../../model/projects.ts";
+import { projectOf, projectsOf } from "../../model/projects.ts";
 import { changeOf, formOf } from "../../model/source_form.ts";
 import { confirmAction, Field, Icon, PageHeader, useAction } from "../../ui/index.ts";
 import type { ViewProps } from "../../view_props.ts";
-import { linkToApp } from "../apps.tsx";
+import { AddressLink, linkToApp } from "../apps.tsx";
 import { Choice } from "../data/choice.tsx";
 import { confirmHazards } from "../deploy/hazards.tsx";
+import { Releases } from "../releases/releases.tsx";
+import { useReleases } from "../releases/use_releases.ts";
+import { BuildCard } from "./build_log.tsx";
 import { requestSource, saveSource, sourcePath } from "./source_api.ts";
 import { SourceFields, useSourceForm } from "./source_fields.tsx";
 import { ago, CommitLine, Commits, StateBadge, StateNotice } from "./source_parts.tsx";
 import { strings } from "./strings.ts";
+import { CommitStatusCard, WebhookCard } from "./webhook.tsx";
 
 /** The page of one Git source, at #/sources/NAME. The suffix /edit opens its settings. */
 export function SourcePage({ rest: [name = "", step], cluster, nowMs }: ViewProps) {
@@ -50,7 +55,7 @@ export function SourcePage({ rest: [name = "", step], cluster, nowMs }: ViewProp
       });
     refresh();
   };
-  const apps = cluster.apps.filter((app) => originOf({ sources: [source], records: [] }, app).source);
+  const { build } = source.status;
   const isPaused = source.state === "Paused";
   return (
     <>
@@ -78,31 +83,59 @@ export function SourcePage({ rest: [name = "", step], cluster, nowMs }: ViewProp
           {strings.approve}
         </button>
       </StateNotice>
+      <SourceApps source={source} cluster={cluster} />
+      {build && <BuildCard key={build.id} source={name} build={build} nowMs={nowMs} />}
       <Summary source={source} nowMs={nowMs} />
-      {apps.length > 0 && (
-        <Card title={strings.apps}>
-          {projectsOf(apps).map((project) => (
-            <p key={project.key} class="buttons">
-              <a class="button" href={linkTo("project", project.namespace, project.name)}>
-                {strings.project(project.name)}
-              </a>
-              {project.apps.map((app) => (
-                <span key={app.uid}>
-                  <a href={linkToApp(app)}>{app.name}</a> <AppStatus app={app} />
-                </span>
-              ))}
-            </p>
-          ))}
-        </Card>
-      )}
+      <History source={source} nowMs={nowMs} />
       <Differences source={source} />
-      {source.status.history?.[0] && (
-        <Card title={strings.history}>
-          <Commits source={source} nowMs={nowMs} />
-        </Card>
-      )}
+      <WebhookCard key={name} source={source} nowMs={nowMs} onChanged={refresh} />
+      <CommitStatusCard source={source} nowMs={nowMs} onChanged={refresh} />
       <Settings source={source} isOpen={step === "edit"} onSaved={refresh} />
     </>
+  );
+}
+
+/** The source's apps, each with the state of its rollout and its public addresses. */
+function SourceApps({ source, cluster }: { readonly source: Source } & Pick<ViewProps, "cluster">) {
+  // During the first apply, the source has not listed its objects yet.
+  const isInProject = (app: App) =>
+    app.namespace === source.namespace && projectOf(app).origin === "compose" && projectOf(app).name === source.project;
+  const apps = cluster.apps.filter(
+    (app) => isInProject(app) || originOf({ sources: [source], records: [] }, app).source,
+  );
+  if (apps.length === 0) return null;
+  const projectLinks = projectsOf(apps).map(({ key, namespace, name }) => (
+    <a key={key} href={linkTo("project", namespace, name)}>
+      {strings.project(name)}
+    </a>
+  ));
+  return (
+    <Card title={strings.apps} actions={projectLinks}>
+      <ul class="deploy-changes">
+        {apps.map((app) => (
+          <li key={app.uid} class="row">
+            <AppStatus app={app} />
+            <a href={linkToApp(app)}>{app.name}</a>
+            {app.addresses.map(
+              (address) => !address.isInternal && <AddressLink key={address.text} address={address} />,
+            )}
+          </li>
+        ))}
+      </ul>
+    </Card>
+  );
+}
+
+/** Lists the releases, or the applied commits if the source has no releases that the user may read. */
+function History({ source, nowMs }: { readonly source: Source; readonly nowMs: number }) {
+  const { deployment, history } = source.status;
+  const releases = useReleases(source.namespace)(deployment);
+  if (deployment && releases.length > 0) return <Releases id={deployment} nowMs={nowMs} />;
+  if (!history?.[0]) return null;
+  return (
+    <Card title={strings.history}>
+      <Commits source={source} nowMs={nowMs} />
+    </Card>
   );
 }
 

@@ -5,6 +5,7 @@ import type { Source } from "../../../../sources/source.ts";
 import { shortCommit, stateText } from "../../../../sources/source_text.ts";
 import { linkTo } from "../../hooks.ts";
 import { Badge, Notice } from "../../ui/index.ts";
+import { LogText } from "../releases/log_text.tsx";
 import { strings } from "./strings.ts";
 
 const tones = {
@@ -19,6 +20,12 @@ const tones = {
   Failed: "bad",
   Paused: "neutral",
 } as const;
+
+const failureTitles = new Map([
+  ["Degraded", strings.degraded],
+  ["RolledBack", strings.rolledBack],
+  ["BuildFailed", strings.buildFailed],
+]);
 
 export function StateBadge({ source }: { readonly source: Parameters<typeof stateText>[0] }) {
   return <Badge tone={tones[stateText(source)]}>{stateText(source)}</Badge>;
@@ -45,10 +52,12 @@ interface StateNoticeProps {
 export function StateNotice({ source: { name, pausedBy, state, status }, children }: StateNoticeProps) {
   const { applying, error, rollouts = [] } = status;
   if (pausedBy !== undefined) return <Notice tone="info">{strings.pausedBy(pausedBy)}</Notice>;
-  if (applying !== undefined)
+  const building = status.build?.state === "running" ? status.build.commit : undefined;
+  const inProgress = building ?? applying;
+  if (inProgress !== undefined)
     return (
       <Notice tone="info">
-        {strings.applying} <CommitLine commit={applying} />
+        {building ? strings.building : strings.applying} <CommitLine commit={inProgress} />
       </Notice>
     );
   if (state !== "Failed" || error === undefined)
@@ -57,9 +66,8 @@ export function StateNotice({ source: { name, pausedBy, state, status }, childre
         <div class="source-message">{rollouts.map((one) => `${one.object.name}: ${one.message}`).join("\n")}</div>
       </Notice>
     ) : null;
-  const { commit, hazards, reason, message } = error;
-  const failure = reason === "Degraded" ? strings.degraded : reason === "RolledBack" ? strings.rolledBack : undefined;
-  const title = hazards ? strings.waiting : (failure ?? strings.rejected);
+  const { commit, hazards, reason, message, logLines = [] } = error;
+  const title = hazards ? strings.waiting : (failureTitles.get(reason) ?? strings.rejected);
   return (
     <Notice tone={hazards ? "warning" : "bad"}>
       <strong>
@@ -67,6 +75,9 @@ export function StateNotice({ source: { name, pausedBy, state, status }, childre
         {commit && <CommitLine commit={commit} />}
       </strong>
       <div class="source-message">{hazards?.map((hazard) => hazard.message).join("\n") ?? message}</div>
+      {reason !== "BuildFailed" && logLines.length > 0 && (
+        <LogText label={strings.lastLogLines} text={logLines.join("\n")} />
+      )}
       {hazards && (children ?? <a href={linkTo("sources", name)}>{strings.approve}</a>)}
     </Notice>
   );
