@@ -3,19 +3,22 @@
  * security policy, on a native dialog and on a request to another host. With CONSOLE_PICTURES=DIR, `picture` saves
  * screenshots there.
  */
+
 import { afterAll, beforeAll, expect, test } from "bun:test";
 import { join } from "node:path";
 import type { Browser, Locator, Page } from "playwright-core";
+import { isDebian, pathForBuilds } from "../../../scripts/docker_releases.ts";
 import { type BrowserHost, browserHost, browserOn } from "./browser_host.ts";
 import { eventually } from "./command.ts";
 import { DockerInNamespace, TestNetwork } from "./docker_in_namespace.ts";
-import { stockKubectl } from "./node_under_test.ts";
+import { executable, stockKubectl } from "./node_under_test.ts";
 
 export const consoleUrl = "https://192.0.2.11:6443/console/";
 export const timeoutMs = 150_000;
 export const screens = { phone: { width: 390, height: 800 }, desktop: { width: 1280, height: 900 } } as const;
 
 const hasChromium = Bun.which("chromium") !== null;
+const canRun = ({ builds }: ConsoleOptions) => hasChromium && (isDebian || !builds);
 
 export const shows = (where: Locator, text: string | RegExp) => where.filter({ hasText: text }).first().waitFor();
 
@@ -27,6 +30,8 @@ export interface ConsoleOptions {
   readonly name: string;
   /** Copied from the host's Docker to the first server. */
   readonly images?: readonly string[];
+  /** Whether the first server gets the programs that it needs to build images. They require Debian. */
+  readonly builds?: boolean;
   /** Runs before the first server starts, and returns additional flags for `wherry up`. */
   readonly prepare?: (fixture: ConsoleFixture) => Promise<readonly string[]>;
   /** Runs after the first server has started, and before the browser signs in. */
@@ -38,10 +43,10 @@ export interface ConsoleOptions {
 /** Call at the top level of a test file. Starts one server and a page that is signed in as the administrator. */
 export function consoleUnderTest(options: ConsoleOptions): ConsoleFixture {
   const fixture = new ConsoleFixture(options);
-  if (hasChromium) {
+  if (canRun(options)) {
     beforeAll(() => fixture.start(), 600_000);
     afterAll(() => fixture.stop(), 300_000);
-  } else console.warn("skipped: the console in a browser (apt-get install chromium)");
+  } else console.warn("skipped: the console in a browser (needs chromium, and Debian for builds)");
   return fixture;
 }
 
@@ -64,11 +69,12 @@ export class ConsoleFixture {
   }
 
   async start(): Promise<void> {
-    const { name, images = [], prepare, setUp } = this.#options;
+    const { name, images = [], builds, prepare, setUp } = this.#options;
     this.network = this.#cleanup.adopt(await TestNetwork.create(`${name}-wharf`), (resource) => resource.destroy());
     this.server = await this.addHost(1);
     for (const image of images) await this.server.importImage(image);
-    await this.server.startNode({ flags: (await prepare?.(this)) ?? [], timeoutMs });
+    const program = builds ? ["env", `PATH=${pathForBuilds()}`, executable] : [executable];
+    await this.server.startNode({ program, flags: (await prepare?.(this)) ?? [], timeoutMs });
     await setUp?.(this);
     this.host = this.#cleanup.adopt(await browserHost(`${name}-browser`, this.network), (resource) =>
       resource.destroy(),
@@ -95,7 +101,7 @@ export class ConsoleFixture {
   }
 
   readonly test = (name: string, steps: () => Promise<void>) =>
-    test.skipIf(!hasChromium)(`${name} (needs chromium)`, () => this.#checked(steps), 600_000);
+    test.skipIf(!canRun(this.#options))(`${name} (needs chromium)`, () => this.#checked(steps), 600_000);
 
   /** A page without a session. The latest one is closed when its test finishes. */
   readonly newPage = async (browser = this.browser): Promise<Page> => {

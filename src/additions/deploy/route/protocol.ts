@@ -3,6 +3,8 @@
  * A "hazard" is a risky change that the user must confirm.
  */
 
+import type { BuiltImage } from "../../builds/protocol.ts";
+import type { DomainOptions } from "../../compose/domain.ts";
 import type { DeployEvent } from "../context.ts";
 import type { Hazard } from "../plan/hazard.ts";
 import type { RemovalRequest } from "../plan/plan.ts";
@@ -36,7 +38,13 @@ export interface RequestFile {
   readonly isExecutable?: boolean | undefined;
 }
 
-export interface DeployRequest {
+/** An image that was built for a request, with the fingerprint of the build's inputs. */
+export interface SavedBuild {
+  readonly fingerprint: string;
+  readonly built: BuiltImage;
+}
+
+export interface DeployRequest extends DomainOptions {
   readonly files: readonly RequestFile[];
   readonly paths?: readonly string[] | undefined;
   readonly variables?: Readonly<Record<string, string>> | undefined;
@@ -44,13 +52,17 @@ export interface DeployRequest {
   /** Overrides the name of a Compose project. Manifests are saved only if they have a name. */
   readonly name?: string | undefined;
   readonly namespace?: string | undefined;
+  /** Whether a Compose service that has both `image` and `build` is built. Otherwise it runs its `image`. */
+  readonly buildsNamedImages?: boolean | undefined;
+  /** The earlier builds that may be reused (default: those of the saved request). The server sets it when it saves. */
+  readonly builds?: readonly SavedBuild[] | undefined;
   /** The IDs of the confirmed hazards. This and the following fields are not saved. */
   readonly allow?: readonly string[] | undefined;
   /** The digest of the preview that the user saw. */
   readonly digest?: string | undefined;
   /** Whether to delete objects that were removed from the files, except volumes. */
   readonly prune?: boolean | undefined;
-  /** Replaces the pods even if nothing has changed. */
+  /** Runs the builds and replaces the pods even if nothing has changed. */
   readonly recreate?: boolean | undefined;
 }
 
@@ -104,17 +116,22 @@ export interface Inspection {
   readonly project?: string | undefined;
   readonly variables: readonly Variable[];
   readonly missingFiles: readonly string[];
+  readonly isDockerfileApp?: boolean | undefined;
   readonly unusedFiles?: readonly string[] | undefined;
 }
 
 /** The response to `preview`. If the `preview` field is missing, `problem` gives the reason. */
 export interface PreviewResponse extends Inspection {
+  /** The services that the apply builds first. The preview has placeholders for their images. */
+  readonly servicesToBuild?: readonly string[] | undefined;
   readonly preview?: Preview | undefined;
 }
 
 /** One line of the streamed response to `apply`. The last event is "done". Empty lines are keep-alives. */
 export type ApplyEvent =
   | DeployEvent
+  /** A piece of the build log. It is the output of the user's code. */
+  | { readonly type: "build"; readonly text: string }
   /** Nothing was changed, because these hazards are not confirmed. */
   | { readonly type: "error"; readonly text: string; readonly hazards: readonly Hazard[] }
   | { readonly type: "done"; readonly isOk: boolean };

@@ -1,5 +1,6 @@
 import { z } from "zod";
 import { badRequest } from "../../../kinds/meta/status_error.ts";
+import { BuiltImage } from "../../builds/protocol.ts";
 import type { DeployInput } from "../read/input.ts";
 import type {
   DeployRequest,
@@ -31,6 +32,14 @@ const Request = z.strictObject({
   profiles: z.array(ShortString).max(100).optional(),
   name: z.string().max(63).optional(),
   namespace: ShortString.optional(),
+  host: ShortString.optional(),
+  port: z.int().min(1).max(65_535).optional(),
+  tls: z.enum(["auto", "internal"]).optional(),
+  buildsNamedImages: z.boolean().optional(),
+  builds: z
+    .array(z.object({ fingerprint: ShortString, built: BuiltImage }))
+    .max(500)
+    .optional(),
   allow: ConfirmedHazardIds,
   digest: ShortString.optional(),
   prune: z.boolean().optional(),
@@ -103,10 +112,12 @@ function parse<T>(schema: z.ZodType<T>, body: Uint8Array): T {
   throw badRequest(`the request is invalid: ${issue?.path.join(".") || "body"}: ${issue?.message}`);
 }
 
-export function inputOf({ files, name, paths, variables, profiles, namespace }: DeployRequest): DeployInput {
+export function inputOf(request: DeployRequest): DeployInput {
+  const { files, name, paths, variables, profiles, namespace, host, port, tls, buildsNamedImages } = request;
   const tree = files.map(({ path, text, base64 = "", isExecutable }) => {
     const bytes = text === undefined ? Buffer.from(base64, "base64") : Buffer.from(text);
     return [path, { bytes, isExecutable }] as const;
   });
-  return { paths, variables, profiles, namespace, files: new Map(tree), project: name || undefined };
+  const settings = { paths, variables, profiles, namespace, host, port, tls, buildsNamedImages };
+  return { ...settings, files: new Map(tree), project: name || undefined };
 }

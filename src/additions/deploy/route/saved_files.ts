@@ -1,14 +1,24 @@
 /** Keeps the files and variables of a deployment in a Secret in its namespace, so that a user can edit them later. */
+
 import { z } from "zod";
 import { type RestClient, resourcePath } from "../../../client/rest/api_connection.ts";
 import { type AnyObject, findObject } from "../../../client/rest/object.ts";
 import { secretKind } from "../../../kinds/core/secret.ts";
 import { isForbidden } from "../../../kinds/meta/status_error.ts";
 import { equalJson } from "../../../lib/json/fields.ts";
-import { isRecord } from "../../../lib/record.ts";
+import { fieldOf, isRecord } from "../../../lib/record.ts";
 import type { ObjectRef } from "../manifest.ts";
 import { limits } from "../read/input.ts";
-import { type DeployRequest, savedFilesLabel, savedFilesSecret, savedObjectsKey, savedRequestKey } from "./protocol.ts";
+import { undefinedIfHidden } from "../record/store.ts";
+import {
+  type DeployRequest,
+  type SavedBuild,
+  savedFilesLabel,
+  savedFilesSecret,
+  savedObjectsKey,
+  savedRequestKey,
+} from "./protocol.ts";
+import { parseRequest } from "./request.ts";
 
 const Objects = z.array(
   z.object({ apiVersion: z.string(), kind: z.string(), namespace: z.string().optional(), name: z.string() }),
@@ -45,8 +55,18 @@ export function objectsIn(secret: AnyObject | undefined, ownNamespace: string): 
 }
 
 /** Returns the request without the options that apply to one deploy only. */
-export function savedPartOf({ files, paths, variables, profiles, name, namespace }: DeployRequest): DeployRequest {
-  return { files, paths, variables, profiles, name, namespace };
+export function savedPartOf({ allow, digest, prune, recreate, ...saved }: DeployRequest): DeployRequest {
+  return saved;
+}
+
+/** Returns the builds of the saved request. Empty if that is missing or damaged, or if the user may not read it. */
+export async function savedBuilds(api: RestClient, saved: SavedName): Promise<readonly SavedBuild[]> {
+  const secret = await findObject(api, pathOf(saved)).catch(undefinedIfHidden);
+  try {
+    return parseRequest(Buffer.from(String(fieldOf(secret, "data", savedRequestKey)), "base64")).builds ?? [];
+  } catch {
+    return [];
+  }
 }
 
 /** Saves the request's files. Throws if an unrelated Secret with the same name exists. */

@@ -5,15 +5,12 @@ import { type Clock, sleep } from "../../../env/clock.ts";
 import { describeError, type Log } from "../../../env/log.ts";
 import type { Random } from "../../../env/random.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
-import { applyBundle } from "../apply.ts";
-import { type Bundle, readInThisProcess, resolveBundle } from "../bundle.ts";
+import { readInThisProcess } from "../bundle.ts";
 import { userManager } from "../change_author.ts";
-import { withRunningGuestsPreserved } from "../compose/running_services.ts";
-import { type DeployContext, DeployError, type DeployEvent, HazardError } from "../context.ts";
+import { type DeployContext, DeployError, HazardError } from "../context.ts";
 import { missingRight } from "../failure_text.ts";
-import { readWithGenerated, readWithPlaceholders } from "../generated_values.ts";
-import { refOf } from "../manifest.ts";
-import { type Preview, type PreviewOptions, preview } from "../preview.ts";
+import { readWithPlaceholders } from "../generated_values.ts";
+import { type Preview, preview } from "../preview.ts";
 import type { Reader, ReadResult } from "../read/input.ts";
 import { readRecord } from "../record/store.ts";
 import { readBuildLog, readLog } from "../releases/content.ts";
@@ -25,8 +22,10 @@ import {
 } from "../releases/manual_rollback.ts";
 import { applyRemoval, previewRemoval } from "../remove.ts";
 import { startProject, stopProject } from "../stop_start.ts";
-import { addToHistory, logOf } from "./history.ts";
+import { applyRequest } from "./apply_request.ts";
+import { type LoadOptions, loadRequest } from "./load_request.ts";
 import type {
+  ApplyEvent,
   DeployRequest,
   Inspection,
   PreviewResponse,
@@ -40,8 +39,7 @@ import type {
 } from "./protocol.ts";
 import { inputOf } from "./request.ts";
 import { Run } from "./runs.ts";
-import { type SavedName, savedObjects, savedPartOf, saveFiles } from "./saved_files.ts";
-import { joinDigest, seededRandom, splitDigest } from "./seed.ts";
+import { joinDigest, splitDigest } from "./seed.ts";
 
 export interface DeployServiceOptions {
   readonly clock: Clock;
@@ -64,7 +62,6 @@ const [maxRequests, maxRequestsPerUser] = [8, 3];
 /** The time limit for a preview. It is below the one minute after which the API server responds with 504. */
 const previewTimeoutMs = 55_000;
 const applyTimeoutMs = 30 * 60_000;
-const howToPrune = "go back and select the option to delete what is no longer in the files";
 
 export class DeployService {
   readonly #options: DeployServiceOptions;
@@ -91,13 +88,15 @@ export class DeployService {
       const { seed } = splitDigest(request.digest, this.#options.random);
       let inspection: Inspection = { variables: [], missingFiles: [] };
       try {
-        const { bundle, options } = await this.#load(context, request, seed, (read) => {
+        const onRead = (read: ReadResult) => {
           inspection = inspectionOf(read);
-        });
+        };
+        const { bundle, options, buildPlan } = await this.#load(context, request, { seed, onRead });
         const result = await preview(context, bundle, options);
         const hasGenerated = Object.keys(bundle.generated ?? {}).length > 0;
         return {
           ...inspection,
+          servicesToBuild: buildPlan?.servicesToBuild,
           preview: hasGenerated ? { ...result, digest: joinDigest(result.digest, seed) } : result,
         };
       } catch (error) {
@@ -108,7 +107,15 @@ export class DeployService {
   }
 
   apply(caller: Caller, request: DeployRequest): Run {
-    return this.#runInBackground(caller, (context) => this.#apply(context, caller, request));
+    return this.#runInBackground(caller, async (context, send) => {
+      const { digest, seed } = splitDigest(request.digest, this.#options.random);
+      const loaded = await this.#load(context, request, { seed });
+      const user = caller.name;
+      const isOk = await applyRequest(context, { ...loaded, request, user, digest, send });
+      const fields = { area: "deploy", user, namespace: loaded.bundle.namespace, name: loaded.saved?.name, isOk };
+      this.#options.log.info("applied a user's files", fields);
+      return isOk;
+    });
   }
 
   previewRemoval(caller: Caller, request: RemoveRequest): Promise<Preview> {
@@ -183,11 +190,14 @@ export class DeployService {
    * Starts a background operation. Throws StatusError 429 if too many requests are in flight. Later failures are
    * reported as events.
    */
-  #runInBackground(caller: Caller, work: (context: DeployContext) => Promise<boolean>): Run {
+  #runInBackground(
+    caller: Caller,
+    work: (context: DeployContext, send: (event: ApplyEvent) => void) => Promise<boolean>,
+  ): Run {
     const run = this.#admit(caller, applyTimeoutMs);
     return new Run(this.#options.clock, async (send) => {
       const manager = userManager(caller.name, "console");
-      const isOk = await run((context) => work({ ...context, manager, report: send })).catch((error: unknown) => {
+      const isOk = await run((context) => work({ ...context, manager, report: send }, send)).catch((error: unknown) => {
         const text = missingRight(error) ?? describeError(error);
         send(error instanceof HazardError ? { type: "error", text, hazards: error.hazards } : { type: "error", text });
         return false;
@@ -196,71 +206,8 @@ export class DeployService {
     });
   }
 
-  async #apply(context: DeployContext, caller: Caller, request: DeployRequest): Promise<boolean> {
-    const { digest, seed } = splitDigest(request.digest, this.#options.random);
-    const { bundle, saved, options } = await this.#load(context, request, seed);
-    const events: DeployEvent[] = [];
-    const report = (event: DeployEvent) => {
-      events.push(event);
-      return context.report(event);
-    };
-    const recordInHistory = async (isOk: boolean) => {
-      const entry = {
-        at: new Date(this.#options.clock.now()).toISOString(),
-        user: caller.name,
-        isOk,
-        log: logOf(events),
-      };
-      // Ignore errors: the history is optional, so lacking permission to write Secrets must not fail the deploy.
-      if (saved !== undefined) await addToHistory(context.api, saved, entry).catch(() => undefined);
-    };
-    const onChecked = async ({ changes }: Preview) => {
-      if (saved === undefined) return;
-      const orphans = changes.filter(({ action }) => action === "orphan").map(({ object }) => object);
-      const objects = bundle.project === undefined ? [...bundle.manifests.map(refOf), ...orphans] : [];
-      await saveFiles(context.api, saved, request, objects).catch((error: unknown) => {
-        const text = `the files are not saved for later editing: ${missingRight(error) ?? describeError(error)}`;
-        return context.report({ type: "note", text });
-      });
-    };
-    // Store the request with the release only if the saved files are in the same namespace as the release record.
-    // Otherwise, users who may not read the files could read the request.
-    const savedRequest = saved?.namespace === bundle.namespace ? savedPartOf(request) : undefined;
-    const release = { via: "console", user: caller.name, request: savedRequest } as const;
-    const { isOk } = await applyBundle({ ...context, report }, bundle, {
-      awaitsReplacement: true,
-      ...options,
-      digest,
-      onChecked,
-      release,
-    }).catch(async (error: unknown) => {
-      events.push({ type: "error", text: describeError(error) });
-      await recordInHistory(false);
-      throw error;
-    });
-    await recordInHistory(isOk);
-    const fields = { area: "deploy", user: caller.name, namespace: bundle.namespace, name: saved?.name, isOk };
-    this.#options.log.info("applied a user's files", fields);
-    return isOk;
-  }
-
-  /**
-   * Parses the request's files into objects to apply. Throws DeployError if they are invalid. `onRead` is called each
-   * time the files are parsed.
-   */
-  async #load({ api }: DeployContext, request: DeployRequest, seed: string, onRead?: (read: ReadResult) => void) {
-    const readInput = withRunningGuestsPreserved(api, this.#options.read ?? readInThisProcess, request.namespace);
-    const reader = async (variables: Variables) => {
-      const read = await readInput({ ...inputOf(request), variables });
-      onRead?.(read);
-      return read;
-    };
-    const { variables = {}, namespace } = request;
-    const { read, generated } = await readWithGenerated(api, seededRandom(seed), reader, variables, namespace);
-    const { bundle, saved, previous } = await resolveRequest(api, read, request);
-    const { allow, prune: prunes, recreate = false } = request;
-    const options: PreviewOptions = { previous, allow, prunes, howToPrune, mustRecreate: () => recreate };
-    return { bundle: { ...bundle, generated }, saved, options };
+  #load(context: DeployContext, request: DeployRequest, options: Omit<LoadOptions, "read">) {
+    return loadRequest(context, request, { ...options, read: this.#options.read ?? readInThisProcess });
   }
 
   #reader(request: DeployRequest, defaultProject: string): (variables: Variables) => Promise<ReadResult> {
@@ -316,21 +263,13 @@ export function withEventLoopYield(api: RestClient, clock: Clock, stop: AbortSig
   };
 }
 
-function inspectionOf({ problem, project, variables, missingFiles, unusedFiles }: ReadResult): Inspection {
-  return { problem, project, variables, missingFiles, unusedFiles };
-}
-
-async function resolveRequest(api: RestClient, read: ReadResult, request: DeployRequest) {
-  const bundle: Bundle = { ...(await resolveBundle(api, read, request.namespace)), overlapsVersions: "ifNew" };
-  const name = bundle.project ?? request.name;
-  if (name && !/^[a-z0-9]([a-z0-9-]*[a-z0-9])?$/.test(name))
-    throw new DeployError(`"${name}" is not a valid name: use lower-case letters, digits and hyphens`);
-  const namespace = bundle.manifests.find((manifest) => manifest.namespace)?.namespace ?? bundle.namespace;
-  const saved: SavedName | undefined = name ? { namespace, name } : undefined;
-  if (name && bundle.project === undefined && (await readRecord(api, { type: "compose", name, namespace }))) {
-    const note = `the files are not saved for later editing, because the Compose project ${name} has this name`;
-    return { bundle: { ...bundle, name, notes: [...bundle.notes, note] }, saved: undefined, previous: [] };
-  }
-  const previous = saved !== undefined && bundle.project === undefined ? await savedObjects(api, saved) : [];
-  return { bundle: bundle.project === undefined ? { ...bundle, name: saved?.name } : bundle, saved, previous };
+function inspectionOf({
+  problem,
+  project,
+  variables,
+  missingFiles,
+  unusedFiles,
+  isDockerfileApp,
+}: ReadResult): Inspection {
+  return { problem, project, variables, missingFiles, unusedFiles, isDockerfileApp };
 }

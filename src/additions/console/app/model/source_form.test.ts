@@ -26,3 +26,9 @@ test("a change has only the fields that were edited", () => {
     keepCredentials: false,
   });
 });
+
+test("a domain can be pasted as a URL, and clearing it removes it", () => {
+  const withDomain = { ...emptyForm, host: " https://shop.example.com/", port: "8080" };
+  expect(changeOf(withDomain, emptyForm)).toEqual({ host: "shop.example.com", port: 8080, tls: "auto" });
+  expect(changeOf(emptyForm, withDomain)).toEqual({ host: null, port: null });
+});

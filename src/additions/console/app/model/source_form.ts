@@ -1,7 +1,9 @@
 /**
  * The console's form for a Git source (a repository that the cluster deploys from), and its conversion to a request.
  */
+
 import type { Credentials, NewSource, Source, SourceChange } from "../../../sources/source.ts";
+import { domainFormOf, domainOf } from "./deploy/domain_form.ts";
 import { editedFields } from "./edited_fields.ts";
 
 export const emptyForm = {
@@ -18,19 +20,25 @@ export const emptyForm = {
   ca: "",
   sshKey: "",
   knownHosts: "",
+  ...domainFormOf({}),
   prune: false,
+  autoRollback: true,
+  buildsNamedImages: true,
   keepCredentials: false,
 };
 export type SourceForm = typeof emptyForm;
 
 export function formOf({ spec }: Source): SourceForm {
-  const { url, ref, path, prune } = spec;
+  const { url, ref, path, prune, autoRollback = false, buildsNamedImages = false } = spec;
   return {
     ...emptyForm,
     url,
     ref,
     path,
     prune,
+    autoRollback,
+    buildsNamedImages,
+    ...domainFormOf(spec),
     interval: `${spec.intervalSeconds}`,
     profiles: spec.profiles.join(", "),
   };
@@ -69,6 +77,9 @@ function settingsOf(form: SourceForm) {
     path: form.path.trim(),
     intervalSeconds: Number(form.interval),
     prune: form.prune,
+    autoRollback: form.autoRollback,
+    buildsNamedImages: form.buildsNamedImages,
+    ...domainOf(form),
     profiles: form.profiles.split(/[\s,]+/).filter((profile) => profile !== ""),
     variables: parseVariables(form.variables),
     credentials: Object.fromEntries(
@@ -82,11 +93,20 @@ function settingsOf(form: SourceForm) {
  * while the form was open.
  */
 export function changeOf(form: SourceForm, initial: SourceForm): SourceChange {
-  const change = editedFields(settingsOf(initial), settingsOf(form));
+  // In an update, null removes a setting.
+  const withNulls = (values: SourceForm) => ({ host: null, port: null, ...settingsOf(values) });
+  const change = editedFields(withNulls(initial), withNulls(form));
   return change.url === undefined ? change : { ...change, keepCredentials: form.keepCredentials };
 }
 
-export function newSourceOf(form: SourceForm, defaultNamespace: string | undefined): NewSource {
+/** `values` holds the inputs for the variables that the files use. They override `form.variables` unless empty. */
+export function newSourceOf(
+  form: SourceForm,
+  defaultNamespace: string | undefined,
+  values: Readonly<Record<string, string>> = {},
+): NewSource {
   const [name, namespace] = [form.name.trim() || undefined, form.namespace.trim() || undefined];
-  return { ...settingsOf(form), name, namespace, defaultNamespace };
+  const settings = settingsOf(form);
+  const variables = { ...settings.variables, ...Object.fromEntries(Object.entries(values).filter(([, text]) => text)) };
+  return { ...settings, variables, name, namespace, defaultNamespace };
 }

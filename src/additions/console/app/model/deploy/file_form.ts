@@ -2,14 +2,16 @@
  * The state of the console's form for deploying files, and its conversion to a deploy request. The functions here are
  * pure.
  */
+
 import type { Preview } from "../../../../deploy/preview.ts";
 import type { DeployRequest, Inspection, RequestFile } from "../../../../deploy/route/protocol.ts";
 import { withEdits } from "../edited_fields.ts";
+import { type DomainForm, domainFormOf, domainOf } from "./domain_form.ts";
 
-export interface FileForm {
+export interface FileForm extends DomainForm {
   /**
-   * The files to deploy. The file with an empty path holds pasted text, and is named compose.yaml or manifest.yaml
-   * depending on its contents.
+   * The files to deploy. The file with an empty path holds pasted text, and is named compose.yaml, manifest.yaml or
+   * Dockerfile, depending on its contents.
    */
   readonly files: readonly RequestFile[];
   readonly variables: Readonly<Record<string, string>>;
@@ -17,6 +19,7 @@ export interface FileForm {
   readonly namespace: string;
   /** The Compose profiles, separated by commas or spaces. */
   readonly profiles: string;
+  readonly buildsNamedImages: boolean;
   /** Whether to delete objects that are no longer in the files. This option applies to one deploy and is not saved. */
   readonly prune: boolean;
 }
@@ -27,16 +30,18 @@ export const emptyFileForm: FileForm = {
   name: "",
   namespace: "",
   profiles: "",
+  ...domainFormOf({}),
+  buildsNamedImages: false,
   prune: false,
 };
 
 const pastedManifestName = "manifest.yaml";
 
 export function fileName({ path, text = "" }: RequestFile): string {
-  return (
-    path ||
-    (/^\W*(apiVersion|kind)["']?\s*:/m.test(text) && !/^services:/m.test(text) ? pastedManifestName : "compose.yaml")
-  );
+  if (path) return path;
+  if (/^services:/m.test(text)) return "compose.yaml";
+  if (/^\uFEFF?FROM\s/im.test(text)) return "Dockerfile";
+  return /^\W*(apiVersion|kind)["']?\s*:/m.test(text) ? pastedManifestName : "compose.yaml";
 }
 
 export const baseName = (path: string) => path.slice(path.lastIndexOf("/") + 1);
@@ -88,6 +93,8 @@ export function requestOf(
     profiles: form.profiles.split(/[\s,]+/).filter(Boolean),
     name: form.name.trim(),
     namespace: form.namespace.trim(),
+    ...domainOf(form),
+    ...(form.buildsNamedImages ? { buildsNamedImages: true } : {}),
     ...(form.prune ? { prune: true } : {}),
   };
 }
@@ -99,8 +106,10 @@ export function requestOf(
 export const revertsChanges = (preview: Pick<Preview, "changes"> | undefined): boolean =>
   preview?.changes.some(({ action, fields }) => action !== "create" && fields.length > 0) === true;
 
-export function formOf({ files, variables = {}, name = "", namespace = "", profiles = [] }: DeployRequest): FileForm {
-  return { files, variables, name, namespace, profiles: profiles.join(", "), prune: false };
+export function formOf(request: DeployRequest): FileForm {
+  const { files, variables = {}, name = "", namespace = "", profiles = [], buildsNamedImages = false } = request;
+  const settings = { name, namespace, profiles: profiles.join(", "), buildsNamedImages, ...domainFormOf(request) };
+  return { files, variables, ...settings, prune: false };
 }
 
 /**

@@ -16,6 +16,7 @@ import { pathOf } from "../../model/paths.ts";
 import { Field, Icon, Notice, useAction } from "../../ui/index.ts";
 import type { ViewProps } from "../../view_props.ts";
 import { inspectFiles, previewFiles, readSavedRequest } from "./deploy_api.ts";
+import { DomainFields } from "./domain_fields.tsx";
 import { FileEditor } from "./file_editor.tsx";
 import { PreviewButton, plainTextInputProps } from "./preview_button.tsx";
 import { type Plan, Review } from "./review.tsx";
@@ -77,7 +78,8 @@ function FileFormView({ initial, readSaved, isRedeploy, nowMs, filter }: FileFor
       const request = requestOf(merged);
       if (request === undefined) throw new Error(texts.empty);
       const response = await previewFiles({ ...request, recreate });
-      const { preview, problem = "", variables } = response;
+      const { preview, problem = "", variables, servicesToBuild } = response;
+      const usedVariables = response.isDockerfileApp ? undefined : variables;
       const wasShown = (name: string) => inspection?.variables.some((one) => one.name === name);
       const foundNewVariables = variables.some(
         (one) => lacksValue(one) && !wasShown(one.name) && !request.variables?.[one.name],
@@ -86,12 +88,17 @@ function FileFormView({ initial, readSaved, isRedeploy, nowMs, filter }: FileFor
       setHasNewVariables(foundNewVariables);
       if (preview === undefined || preview.problems.length > 0) setProblems(preview?.problems ?? [problem]);
       else if (!foundNewVariables || recreate)
-        setPlan({ request: { ...request, ...requestOf(merged, variables, latest.variables), recreate }, preview });
+        setPlan({
+          request: { ...request, ...requestOf(merged, usedVariables, latest.variables), recreate },
+          preview,
+          servicesToBuild,
+        });
     });
   };
   useEffect(() => void (isRedeploy && showPreview(true)), []);
   if (plan !== undefined) {
-    const reverts = plan.request.recreate ? revertsChanges(plan.preview) : isOutdated;
+    // A preview with placeholder images always differs from what runs.
+    const reverts = plan.request.recreate && !plan.servicesToBuild?.length ? revertsChanges(plan.preview) : isOutdated;
     return <Review {...plan} reverts={reverts} nowMs={nowMs} back={() => setPlan(undefined)} />;
   }
 
@@ -141,6 +148,7 @@ function FileFormView({ initial, readSaved, isRedeploy, nowMs, filter }: FileFor
       <Variables
         variables={inspection?.variables ?? []}
         values={form.variables}
+        canAdd={inspection?.isDockerfileApp}
         set={(name, value) => setForm((before) => ({ ...before, variables: { ...before.variables, [name]: value } }))}
       />
       <Card title={texts.project}>
@@ -155,6 +163,17 @@ function FileFormView({ initial, readSaved, isRedeploy, nowMs, filter }: FileFor
             <input {...bind("profiles")} />
           </Field>
         </div>
+        <DomainFields values={form} set={update} />
+        {form.files.some(({ text = "" }) => /\bbuild"?:/.test(text)) && (
+          <label class="choice">
+            <input
+              type="checkbox"
+              checked={form.buildsNamedImages}
+              onChange={() => update({ buildsNamedImages: !form.buildsNamedImages })}
+            />
+            {texts.buildsNamedImages}
+          </label>
+        )}
         <label class="choice">
           <input type="checkbox" checked={form.prune} onChange={() => update({ prune: !form.prune })} />
           {texts.prune}
@@ -205,7 +224,7 @@ function useInspection(form: FileForm) {
       isCurrent = false;
       clearTimeout(timer);
     };
-  }, [form.files, form.profiles]);
+  }, [form.files, form.profiles, form.buildsNamedImages]);
   return [inspection, setInspection] as const;
 }
 

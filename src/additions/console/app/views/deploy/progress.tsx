@@ -7,6 +7,7 @@ import type { App } from "../../model/apps.ts";
 import { type UnfinishedWorkload, unfinishedWorkloads } from "../../model/deploy/rollouts.ts";
 import { linkToProject } from "../../model/projects.ts";
 import { Icon, Notice } from "../../ui/index.ts";
+import { LogText } from "../releases/log_text.tsx";
 import { errorsOf, outcomeOf } from "./run_stream.ts";
 import { strings } from "./strings.ts";
 
@@ -26,6 +27,7 @@ const { progress: texts } = strings;
 export function Progress({ preview, events, remaining, isRunning, nowMs, back, wording = texts }: ProgressProps) {
   const isOk = outcomeOf(events);
   const errors = errorsOf(events);
+  const buildLog = events.flatMap((event) => (event.type === "build" ? event.text : [])).join("");
   const remainingCount = remaining?.changes.filter(
     ({ action }) => action !== "unchanged" && action !== "orphan",
   ).length;
@@ -73,6 +75,11 @@ export function Progress({ preview, events, remaining, isRunning, nowMs, back, w
         </Notice>
       )}
       <DeployedApps apps={apps} />
+      {buildLog !== "" && (
+        <Card title={texts.buildLog}>
+          <LogText label={texts.buildLog} text={buildLog} />
+        </Card>
+      )}
       {steps.length > 0 && (
         <Card title={texts.title}>
           <div class="deploy-steps" role="log">

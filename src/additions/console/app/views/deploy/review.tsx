@@ -5,15 +5,16 @@ import type { ApplyEvent, DeployRequest } from "../../../../deploy/route/protoco
 import { Card, Failure } from "../../components.tsx";
 import { Badge, confirmAction, Icon, Notice, useAction } from "../../ui/index.ts";
 import { applyFiles, confirmationOf, previewFiles } from "./deploy_api.ts";
-import { HazardChoices } from "./hazards.tsx";
+import { confirmHazards, HazardChoices } from "./hazards.tsx";
 import { Progress } from "./progress.tsx";
-import { outcomeOf } from "./run_stream.ts";
+import { hazardsOf, outcomeOf } from "./run_stream.ts";
 import { strings } from "./strings.ts";
 
 /** A deploy request and its preview. The preview may list hazards (risks that the user must confirm), but no errors. */
 export interface Plan {
   readonly request: DeployRequest;
   readonly preview: Preview;
+  readonly servicesToBuild?: readonly string[] | undefined;
 }
 
 interface ReviewProps extends Plan {
@@ -40,7 +41,7 @@ const rank = ({ action }: Change) => Object.keys(tones).indexOf(action);
 const titleOf = ({ object }: Change) => `${object.kind} ${object.name}`;
 
 /** Shows a preview, and applies it if the user agrees. */
-export function Review({ request, preview, reverts, nowMs, back }: ReviewProps) {
+export function Review({ request, preview, servicesToBuild = [], reverts, nowMs, back }: ReviewProps) {
   const [events, setEvents] = useState<readonly ApplyEvent[]>();
   const [remaining, setRemaining] = useState<Preview>();
   const { run, isBusy, failure } = useAction();
@@ -57,7 +58,14 @@ export function Review({ request, preview, reverts, nowMs, back }: ReviewProps) 
     if (removed.length > 0 && !(await confirmAction(question))) return;
     setEvents([]);
     const hasStarted = await run(async () => {
-      const allEvents = await applyFiles({ ...request, ...confirmationOf(preview) }, setEvents);
+      const confirmed = { ...request, ...confirmationOf(preview) };
+      let allEvents = await applyFiles(confirmed, setEvents);
+      // A hazard that depends on a built image cannot appear in the preview.
+      const hazards = servicesToBuild.length > 0 ? hazardsOf(allEvents) : [];
+      if (hazards.length > 0 && (await confirmHazards(hazards))) {
+        const allow = [...confirmed.allow, ...hazards.map(({ id }) => id)];
+        allEvents = await applyFiles({ ...confirmed, allow }, setEvents);
+      }
       // The server reported no result, for example because it restarted. Preview again to find out what is left to
       // apply.
       if (outcomeOf(allEvents) === undefined)
@@ -72,6 +80,7 @@ export function Review({ request, preview, reverts, nowMs, back }: ReviewProps) 
           <HazardChoices hazards={preview.hazards} />
           {reverts && <Notice tone="warning">{texts.reverts}</Notice>}
           {request.recreate && <Notice tone="info">{texts.recreates}</Notice>}
+          {servicesToBuild.length > 0 && <Notice tone="info">{texts.builds(servicesToBuild)}</Notice>}
           <Changes preview={preview} />
           <Failure failure={failure} />
           <div class="buttons">

@@ -64,3 +64,7 @@ export const outcomeOf = (events: readonly ApplyEvent[]) => events.find((event) 
 
 export const errorsOf = (events: readonly ApplyEvent[]) =>
   events.flatMap((event) => (event.type === "error" ? [event.text] : []));
+
+/** The unconfirmed hazards because of which the run changed nothing. */
+export const hazardsOf = (events: readonly ApplyEvent[]) =>
+  events.flatMap((event) => ("hazards" in event ? event.hazards : []));

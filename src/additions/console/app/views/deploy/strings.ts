@@ -32,10 +32,17 @@ export const strings = {
     exists: (name: string, namespace: string) =>
       `The app ${name} already exists in the namespace ${namespace}. Choose another name, or change the app in its settings.`,
   },
+  domain: {
+    host: "Domain",
+    hostHint: "Optional. It must resolve to this cluster. To choose the service, enter SERVICE=DOMAIN.",
+    port: "Port",
+    portHint: "The port on which the app listens.",
+    automatic: "Automatic",
+  },
   file: {
     files: "Files",
     pasted: "Compose file or manifest",
-    placeholder: "Paste a compose.yaml or Kubernetes manifests here",
+    placeholder: "Paste a compose.yaml, a Dockerfile or Kubernetes manifests here",
     contents: (name: string) => `Contents of ${name}`,
     binary: "This file is not UTF-8 text, so it cannot be edited here.",
     fileName: "File name",
@@ -54,6 +61,9 @@ export const strings = {
     empty: "Paste or upload a file first.",
     newVariables: "The file needs variables. Enter their values, then preview again.",
     variables: "Variables",
+    newVariable: "New variable",
+    addVariable: "Add variable",
+    buildsNamedImages: "Also build the services that have both image and build.",
     showValues: "Show passwords",
     inEnvFile: "Set in .env",
     fallback: (value: string) => (value === "" ? "Optional" : `Default: ${value}`),
@@ -76,6 +86,8 @@ export const strings = {
     title: (namespace: string) => `Changes in the namespace ${namespace}`,
     nothing: "The cluster already matches these files.",
     notes: "Notes",
+    builds: (services: readonly string[]) =>
+      `The cluster first builds ${services.join(", ")}. If a build fails, the running app is not changed.`,
     recreates: "The pods are replaced even if nothing has changed. Files outside volumes are lost.",
     reverts:
       "The saved files or variables differ from what runs. If the app was changed in another way, for example with wherry compose up, this deployment reverts that change.",
@@ -103,6 +115,7 @@ export const strings = {
   },
   progress: {
     title: "Progress",
+    buildLog: "Build log",
     running: "Deploying… This continues if you close the page.",
     succeeded: "Deployed.",
     applied: "The objects are applied.",

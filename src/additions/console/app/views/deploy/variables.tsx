@@ -9,6 +9,8 @@ import { strings } from "./strings.ts";
 interface VariablesProps {
   readonly variables: readonly Variable[];
   readonly values: Readonly<Record<string, string>>;
+  /** Whether the user can add variables. A Dockerfile does not declare the variables that its app needs. */
+  readonly canAdd?: boolean | undefined;
   readonly set: (name: string, value: string) => void;
 }
 
@@ -22,9 +24,12 @@ function hintOf({ isNeeded, isInEnvFile, generate, fallback = "" }: Variable): s
   return isNeeded ? texts.needed : texts.fallback(fallback);
 }
 
-export function Variables({ variables, values, set }: VariablesProps) {
+export function Variables({ variables: declared, values, canAdd, set }: VariablesProps) {
   const [isRevealed, setRevealed] = useState(false);
-  if (variables.length === 0) return null;
+  const variables: readonly Variable[] = canAdd
+    ? Object.keys(values).map((name) => ({ name, isNeeded: false, isInEnvFile: false }))
+    : declared;
+  if (variables.length === 0 && !canAdd) return null;
   const revealCheckbox = variables.some(({ name }) => isSecretName(name)) && (
     <label>
       <input type="checkbox" checked={isRevealed} onChange={() => setRevealed(!isRevealed)} /> {texts.showValues}
@@ -49,6 +54,33 @@ export function Variables({ variables, values, set }: VariablesProps) {
             </Field>
           ))}
       </div>
+      {canAdd && <NewVariable add={(name) => Object.hasOwn(values, name) || set(name, "")} />}
     </Card>
+  );
+}
+
+function NewVariable({ add }: { readonly add: (name: string) => void }) {
+  const [name, setName] = useState("");
+  const isValid = /^[A-Za-z_][\w.-]*$/.test(name);
+  const submit = (event: Event) => {
+    event.preventDefault();
+    if (!isValid) return;
+    add(name);
+    setName("");
+  };
+  return (
+    <div class="bar">
+      <input
+        {...plainTextInputProps}
+        aria-label={texts.newVariable}
+        placeholder="NAME"
+        value={name}
+        onInput={({ currentTarget }) => setName(currentTarget.value.trim())}
+        onKeyDown={(event) => event.key === "Enter" && submit(event)}
+      />
+      <button type="button" disabled={!isValid} onClick={submit}>
+        {texts.addVariable}
+      </button>
+    </div>
   );
 }

@@ -10,7 +10,7 @@ import { strings as shared } from "../../strings.ts";
 import { confirmAction, Icon, Notice, PageHeader, useAction } from "../../ui/index.ts";
 import { confirmHazards } from "../deploy/hazards.tsx";
 import { confirmAndRemove } from "../deploy/removal.tsx";
-import { errorsOf, followRun, outcomeOf } from "../deploy/run_stream.ts";
+import { errorsOf, followRun, hazardsOf, outcomeOf } from "../deploy/run_stream.ts";
 import { updateWorkload } from "../settings/requests.ts";
 import { restartPatch, rollOut } from "../settings/rollout.tsx";
 import { strings as settings } from "../settings/strings.ts";
@@ -66,7 +66,7 @@ export function ProjectHeader({ project, exactName, cronJobs, sources, saved, is
       followRun(shouldStop ? "stop" : "start", JSON.stringify({ namespace, project: exactName, allow }));
     setNotes([]);
     let events = await send();
-    const hazards = events.flatMap((event) => ("hazards" in event ? event.hazards : []));
+    const hazards = hazardsOf(events);
     if (hazards.length > 0) {
       if (!(await confirmHazards(hazards, strings.startAnyway, settings.run.start))) return;
       events = await send(hazards.map(({ id }) => id));

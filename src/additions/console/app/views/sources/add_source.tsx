@@ -1,46 +1,116 @@
-import { nameFromUrl } from "../../../../sources/source_text.ts";
-import { Failure } from "../../components.tsx";
+import { useState } from "preact/hooks";
+import type { SourceInspection } from "../../../../sources/source.ts";
+import { nameFromUrl, objectText } from "../../../../sources/source_text.ts";
+import { Card, Failure } from "../../components.tsx";
 import { linkTo } from "../../hooks.ts";
-import { emptyForm, newSourceOf } from "../../model/source_form.ts";
-import { Field, useAction } from "../../ui/index.ts";
-import { saveSource } from "./source_api.ts";
+import { emptyForm, newSourceOf, type SourceForm } from "../../model/source_form.ts";
+import { Field, Notice, useAction } from "../../ui/index.ts";
+import { DomainFields } from "../deploy/domain_fields.tsx";
+import { Variables } from "../deploy/variables.tsx";
+import { inspectSource, saveSource } from "./source_api.ts";
 import { SourceFields, useSourceForm } from "./source_fields.tsx";
+import { CommitLine } from "./source_parts.tsx";
 import { strings } from "./strings.ts";
 
+/** An inspection is out of date once any of these fields changes. */
+const inspectionKeyOf = ({ url, ref, path, profiles, name, namespace, buildsNamedImages }: SourceForm) =>
+  JSON.stringify([url, ref, path, profiles, name, namespace, buildsNamedImages]);
+
 /**
- * The form for adding a Git source. `namespace` is the console's namespace filter, and the default for manifests
- * without a namespace.
+ * The form for adding a Git source. The first submit inspects the repository, and the second one deploys it.
+ * `namespace` is the console's namespace filter, and the default for manifests without a namespace.
  */
 export function AddSource({ namespace }: { readonly namespace: string | undefined }) {
   const text = strings.form;
   const form = useSourceForm(emptyForm);
+  const [variables, setVariables] = useState<Readonly<Record<string, string>>>({});
+  const [inspected, setInspected] = useState<{ readonly key: string; readonly result: SourceInspection }>();
   const { run, isBusy, failure } = useAction();
+  const key = inspectionKeyOf(form.values);
+  const inspection = inspected?.key === key ? inspected.result : undefined;
+  const isDetected = inspection?.detected !== undefined;
+  const hasSettings = isDetected && inspection.detected !== "manifests";
   const submit = (event: SubmitEvent) => {
     event.preventDefault();
     void run(async () => {
-      const source = await saveSource("POST", [], newSourceOf(form.values, namespace));
+      // Send only the visible fields, because hidden ones may have been filled in for another repository.
+      const values = hasSettings ? form.values : { ...form.values, host: "", port: "", variables: "" };
+      const shown = Object.entries(variables).filter(([name]) =>
+        inspection?.variables.some((one) => one.name === name),
+      );
+      const request = newSourceOf(values, namespace, Object.fromEntries(shown));
+      if (!isDetected) return setInspected({ key, result: await inspectSource(request) });
+      const source = await saveSource("POST", [], request);
       if (source) location.hash = linkTo("sources", source.name);
     });
   };
   return (
-    <form class="card source-form" aria-label={text.title} onSubmit={submit}>
-      <Field label={text.url} hint={text.urlHint}>
-        <input {...form.input("url")} required placeholder="https://git.example.com/team/shop.git" />
-      </Field>
-      <SourceFields form={form}>
-        <Field label={text.name}>
-          <input {...form.input("name")} placeholder={nameFromUrl(form.values.url)} />
+    <form class="source-form" aria-label={text.title} onSubmit={submit}>
+      <div class="card">
+        <Field label={text.url} hint={text.urlHint}>
+          <input {...form.input("url")} required placeholder="https://git.example.com/team/shop.git" />
         </Field>
-        <Field label={text.namespace}>
-          <input {...form.input("namespace")} placeholder={text.namespacePlaceholder} />
-        </Field>
-      </SourceFields>
+        <SourceFields form={form}>
+          <Field label={text.name}>
+            <input {...form.input("name")} placeholder={nameFromUrl(form.values.url)} />
+          </Field>
+          <Field label={text.namespace}>
+            <input {...form.input("namespace")} placeholder={text.namespacePlaceholder} />
+          </Field>
+        </SourceFields>
+      </div>
+      {inspection && <Detected inspection={inspection} />}
+      {hasSettings && (
+        <>
+          <Variables
+            variables={inspection.variables}
+            values={variables}
+            set={(name, value) => setVariables((before) => ({ ...before, [name]: value }))}
+          />
+          <Card title={strings.settings}>
+            <DomainFields values={form.values} set={form.set} />
+            <Field label={inspection.variables[0] ? text.otherVariables : text.variables} hint={text.variablesHint}>
+              <textarea {...form.input("variables")} rows={3} />
+            </Field>
+          </Card>
+        </>
+      )}
       <Failure failure={failure} />
       <div class="buttons">
         <button type="submit" class="primary" disabled={isBusy}>
-          {isBusy ? text.checking : text.submit}
+          {isBusy ? text.checking : isDetected ? text.submit : text.inspect}
         </button>
       </div>
     </form>
+  );
+}
+
+function Detected({ inspection }: { readonly inspection: SourceInspection }) {
+  const { detected: texts } = strings;
+  const { detected, commit, namespace = "", services, objects, problem } = inspection;
+  const parts =
+    detected === "manifests"
+      ? objects.map((object) => objectText(object, namespace))
+      : services.map(({ name, isBuilt }) => `${name}: ${isBuilt ? texts.built : texts.image}`);
+  return (
+    <Card title={texts.title}>
+      <p class="release-title">
+        {detected && <strong>{texts.types[detected]}</strong>}
+        {detected && namespace && texts.namespace(namespace)}
+        <small>
+          <CommitLine commit={commit} />
+        </small>
+      </p>
+      {problem && (
+        <Notice tone={detected ? "warning" : "bad"}>
+          <div class="source-message">{problem}</div>
+        </Notice>
+      )}
+      <ul class="source-list">
+        {parts.map((part) => (
+          <li key={part}>{part}</li>
+        ))}
+      </ul>
+    </Card>
   );
 }

@@ -1,5 +1,5 @@
-import type { Source } from "../../../../sources/source.ts";
-import { sourcesPath } from "../../../../sources/sources_path.ts";
+import type { NewSource, Source, SourceInspection } from "../../../../sources/source.ts";
+import { sourceInspectionPath, sourcesPath } from "../../../../sources/sources_path.ts";
 import { ApiFailure, read } from "../../api.ts";
 import { confirmHazards } from "../deploy/hazards.tsx";
 
@@ -9,6 +9,10 @@ export const sourcePath = (...parts: readonly string[]): string =>
 export function requestSource(method: string, path: readonly string[], body: object = {}): Promise<Source> {
   return read<Source>(sourcePath(...path), { method, body: JSON.stringify(body) });
 }
+
+/** Reads the repository and reports what a source would deploy, without storing anything. */
+export const inspectSource = (source: NewSource) =>
+  read<SourceInspection>(sourceInspectionPath, { method: "POST", body: JSON.stringify(source), isRead: true });
 
 /**
  * Adds or changes a Git source. If the server reports hazards (risks such as data loss), asks the user to confirm them.

@@ -1,12 +1,17 @@
 /** The form fields for a Git source, shared by the "add" form and the settings form. */
+
 import type { ComponentChildren } from "preact";
 import { useState } from "preact/hooks";
 import type { Source } from "../../../../sources/source.ts";
 import { credentialsFor, type SourceForm } from "../../model/source_form.ts";
 import { Field } from "../../ui/index.ts";
+import { Choice } from "../data/choice.tsx";
+import { DomainFields } from "../deploy/domain_fields.tsx";
 import { strings } from "./strings.ts";
 
-type TextKey = Exclude<keyof SourceForm, "prune" | "keepCredentials">;
+const switches = ["prune", "autoRollback", "buildsNamedImages"] as const;
+
+type TextKey = Exclude<keyof SourceForm, (typeof switches)[number] | "keepCredentials">;
 
 /** The form's state. A field that the user has not edited shows the current value from `stored`. */
 export function useSourceForm(stored: SourceForm) {
@@ -48,9 +53,15 @@ export function SourceFields({ form: { values, set, input }, source, children }:
           <input {...input("path")} placeholder={text.pathPlaceholder} />
         </Field>
       </div>
-      <Field label={text.variables} hint={storedVariables ? text.storedVariables(storedVariables) : text.variablesHint}>
-        <textarea {...input("variables")} rows={3} />
-      </Field>
+      {source && source.type !== "manifests" && <DomainFields values={values} set={set} />}
+      {source && (
+        <Field
+          label={text.variables}
+          hint={storedVariables ? text.storedVariables(storedVariables) : text.variablesHint}
+        >
+          <textarea {...input("variables")} rows={3} />
+        </Field>
+      )}
       {credentials.length > 0 && (
         <details open={credentials.includes("sshKey") || undefined}>
           <summary>{text.private}</summary>
@@ -81,9 +92,11 @@ export function SourceFields({ form: { values, set, input }, source, children }:
             <input {...input("profiles")} />
           </Field>
         </div>
-        <label class="source-prune">
-          <input type="checkbox" checked={values.prune} onChange={() => set({ prune: !values.prune })} /> {text.prune}
-        </label>
+        {switches.map((key) => (
+          <Choice key={key} checked={values[key]} set={(isOn) => set({ [key]: isOn })}>
+            {text[key]}
+          </Choice>
+        ))}
       </details>
     </>
   );

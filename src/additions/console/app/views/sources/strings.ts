@@ -134,6 +134,8 @@ export const strings = {
     interval: "Check every (seconds)",
     profiles: "Compose profiles",
     prune: "Delete objects that are removed from Git. Volumes are never deleted.",
+    autoRollback: "Roll back a commit whose pods do not become ready.",
+    buildsNamedImages: "Also build the services that have both image and build.",
     otherVariables: "Other variables",
     inspect: "Continue",
     submit: "Deploy",

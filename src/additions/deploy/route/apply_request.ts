@@ -1,0 +1,87 @@
+/** Builds and applies a deploy request, and saves its files for later editing. */
+
+import { describeError } from "../../../env/log.ts";
+import { applyBundle, requireApproved } from "../apply.ts";
+import { ServiceBuildFailed } from "../builds/build_services.ts";
+import type { DeployContext, DeployEvent } from "../context.ts";
+import { missingRight } from "../failure_text.ts";
+import { refOf } from "../manifest.ts";
+import { checkBundle, type Preview, preview } from "../preview.ts";
+import { type ReleaseOrigin, recordFailedBuild } from "../releases/recorder.ts";
+import { addToHistory, logOf } from "./history.ts";
+import type { LoadedRequest } from "./load_request.ts";
+import type { ApplyEvent, DeployRequest } from "./protocol.ts";
+import { savedPartOf, saveFiles } from "./saved_files.ts";
+import { runBuilds } from "./uploaded_builds.ts";
+
+export interface RequestToApply extends LoadedRequest {
+  readonly request: DeployRequest;
+  readonly user: string;
+  /** The digest of the preview that the user saw. */
+  readonly digest: string | undefined;
+  readonly send: (event: ApplyEvent) => void;
+}
+
+/** Returns whether the deploy succeeded. Throws if it is rejected, or if a build fails. */
+export async function applyRequest(context: DeployContext, loaded: RequestToApply): Promise<boolean> {
+  const { saved, user } = loaded;
+  const events: DeployEvent[] = [];
+  const report = (event: DeployEvent) => {
+    events.push(event);
+    return context.report(event);
+  };
+  let isOk = false;
+  try {
+    isOk = await buildAndApply({ ...context, report }, loaded);
+    return isOk;
+  } catch (error) {
+    events.push({ type: "error", text: describeError(error) });
+    throw error;
+  } finally {
+    const entry = { at: new Date(context.clock.now()).toISOString(), user, isOk, log: logOf(events) };
+    // Ignore errors: the history is optional, so lacking permission to write Secrets must not fail the deploy.
+    if (saved !== undefined) await addToHistory(context.api, saved, entry).catch(() => undefined);
+  }
+}
+
+async function buildAndApply(context: DeployContext, loaded: RequestToApply): Promise<boolean> {
+  const { saved, user, options } = loaded;
+  const origin = { via: "console", user } as const;
+  const { bundle, digest, builds, buildLog } = await withBuiltImages(context, loaded, origin);
+  const request = savedPartOf({ ...loaded.request, builds });
+  const onChecked = async ({ changes }: Preview) => {
+    if (saved === undefined) return;
+    const orphans = changes.filter(({ action }) => action === "orphan").map(({ object }) => object);
+    const objects = bundle.project === undefined ? [...bundle.manifests.map(refOf), ...orphans] : [];
+    await saveFiles(context.api, saved, request, objects).catch((error: unknown) => {
+      const text = `the files are not saved for later editing: ${missingRight(error) ?? describeError(error)}`;
+      return context.report({ type: "note", text });
+    });
+  };
+  // Store the request with the release only if the saved files are in the same namespace as the release record.
+  // Otherwise, users who may not read the files could read the request.
+  const release = { ...origin, buildLog, request: saved?.namespace === bundle.namespace ? request : undefined };
+  return (await applyBundle(context, bundle, { ...options, digest, onChecked, release })).isOk;
+}
+
+/**
+ * Runs the request's builds, and returns the final bundle with its digest. The user's digest describes the bundle with
+ * placeholder images, so that bundle is checked before the builds, and again after them.
+ */
+async function withBuiltImages(context: DeployContext, loaded: RequestToApply, origin: ReleaseOrigin) {
+  const { bundle, digest, options, buildPlan } = loaded;
+  if (!buildPlan?.servicesToBuild.length) return { bundle, digest, builds: buildPlan?.reused };
+  const requireCurrentPreview = async () => requireApproved(await checkBundle(context, bundle, options), digest);
+  await requireCurrentPreview();
+  const { images, log, builds } = await runBuilds(context, buildPlan, loaded.send).catch(async (error: unknown) => {
+    if (error instanceof ServiceBuildFailed && error.failure.reason !== "Superseded")
+      await recordFailedBuild(context, bundle, { ...origin, buildLog: error.log });
+    throw error;
+  });
+  const built = { bundle: await loaded.bundleWith(images), builds, buildLog: log };
+  if (digest === undefined) return { ...built, digest };
+  // Compute the final digest first, so that any change in the cluster invalidates at least one of the two digests.
+  const finalPreview = await preview(context, built.bundle, options);
+  await requireCurrentPreview();
+  return { ...built, digest: finalPreview.digest };
+}

@@ -1,0 +1,83 @@
+/** Turns the files of a deploy request into the objects to apply and the images to build. It changes nothing. */
+
+import type { RestClient } from "../../../client/rest/api_connection.ts";
+import type { BuiltImages } from "../../compose/context.ts";
+import { treeBuildFiles } from "../builds/build_files.ts";
+import { type Bundle, resolveBundle } from "../bundle.ts";
+import { withRunningGuestsPreserved } from "../compose/running_services.ts";
+import { type DeployContext, DeployError } from "../context.ts";
+import { readWithGenerated } from "../generated_values.ts";
+import type { PreviewOptions } from "../preview.ts";
+import type { Reader, ReadResult } from "../read/input.ts";
+import { readRecord } from "../record/store.ts";
+import type { DeployRequest } from "./protocol.ts";
+import { inputOf } from "./request.ts";
+import { type SavedName, savedBuilds, savedObjects } from "./saved_files.ts";
+import { seededRandom } from "./seed.ts";
+import { type BuildPlan, planBuilds } from "./uploaded_builds.ts";
+
+export interface LoadOptions {
+  readonly read: Reader;
+  /** The seed of generated variables (see seed.ts). */
+  readonly seed: string;
+  /** Called each time the files are parsed. */
+  readonly onRead?: (read: ReadResult) => void;
+}
+
+export interface LoadedRequest {
+  /** Has a placeholder image for each service that must be built. */
+  readonly bundle: Bundle;
+  /** Where the files are saved for later editing. */
+  readonly saved: SavedName | undefined;
+  readonly options: PreviewOptions;
+  /** Undefined if no service has a build. */
+  readonly buildPlan?: BuildPlan;
+  bundleWith(images: BuiltImages): Promise<Bundle>;
+}
+
+const howToPrune = "go back and select the option to delete what is no longer in the files";
+
+/** Throws DeployError if the files are invalid. */
+export async function loadRequest(
+  context: DeployContext,
+  request: DeployRequest,
+  { read: readFiles, seed, onRead }: LoadOptions,
+): Promise<LoadedRequest> {
+  const { api } = context;
+  const { variables = {}, namespace, allow, prune: prunes, recreate = false } = request;
+  const input = inputOf(request);
+  const readInput = withRunningGuestsPreserved(api, readFiles, namespace);
+  const load = async (images?: BuiltImages) => {
+    const reader = async (values: typeof variables) => {
+      const result = await readInput({ ...input, images, variables: values });
+      onRead?.(result);
+      return result;
+    };
+    const { read, generated } = await readWithGenerated(api, seededRandom(seed), reader, variables, namespace);
+    const resolved = await resolveRequest(api, read, request);
+    return { ...resolved, bundle: { ...resolved.bundle, generated }, builds: read.builds ?? [] };
+  };
+  const bundleWith = async (images: BuiltImages) => (await load(images)).bundle;
+  const { bundle, builds, saved, previous } = await load();
+  const options: PreviewOptions = { previous, allow, prunes, howToPrune, mustRecreate: () => recreate };
+  if (builds.length === 0) return { bundle, saved, options, bundleWith };
+  const earlier = request.builds ?? (saved === undefined ? [] : await savedBuilds(api, saved));
+  const project = { bundle, builds, files: treeBuildFiles(input.files) };
+  const buildPlan = await planBuilds(context, project, earlier, recreate);
+  return { bundle: await bundleWith(buildPlan.images), saved, options, buildPlan, bundleWith };
+}
+
+async function resolveRequest(api: RestClient, read: ReadResult, request: DeployRequest) {
+  const bundle: Bundle = await resolveBundle(api, read, request.namespace);
+  const name = bundle.project ?? request.name;
+  if (name && !/^[a-z0-9]([a-z0-9-]*[a-z0-9])?$/.test(name))
+    throw new DeployError(`"${name}" is not a valid name: use lower-case letters, digits and hyphens`);
+  const namespace = bundle.manifests.find((manifest) => manifest.namespace)?.namespace ?? bundle.namespace;
+  const saved: SavedName | undefined = name ? { namespace, name } : undefined;
+  if (name && bundle.project === undefined && (await readRecord(api, { type: "compose", name, namespace }))) {
+    const note = `the files are not saved for later editing, because the Compose project ${name} has this name`;
+    return { bundle: { ...bundle, name, notes: [...bundle.notes, note] }, saved: undefined, previous: [] };
+  }
+  const previous = saved !== undefined && bundle.project === undefined ? await savedObjects(api, saved) : [];
+  return { bundle: bundle.project === undefined ? { ...bundle, name: saved?.name } : bundle, saved, previous };
+}

@@ -1,0 +1,80 @@
+/** Tests how the deploy route, which the console uses, builds uploaded files. */
+import { expect } from "bun:test";
+import { type DeployRequest, deployPath, type PreviewResponse } from "../../additions/deploy/route/protocol.ts";
+import { type Shop, scenario } from "./shop.test_support.ts";
+
+const app = (step: string, level = "1"): DeployRequest => ({
+  name: "shop",
+  host: "shop.example.com",
+  tls: "internal",
+  variables: { LEVEL: level },
+  files: [{ path: "Dockerfile", text: `FROM base\nENV PROJECT=shop SERVICE=web\nEXPOSE 80\n${step}` }],
+});
+const post = ({ cluster }: Shop, action: string, body: object) => cluster.post(`${deployPath}/${action}`, body);
+const preview = async (shop: Shop, request: DeployRequest): Promise<PreviewResponse> =>
+  JSON.parse(await post(shop, "preview", request));
+const deploy = async (shop: Shop, request: DeployRequest) =>
+  post(shop, "apply", { ...request, digest: (await preview(shop, request)).preview?.digest });
+const succeeded = '"isOk":true';
+
+scenario("a variable edit keeps the built image, also after a rollback", async (shop, cluster) => {
+  const { builds } = cluster.node.builder;
+  expect(await preview(shop, app("RUN echo one"))).toMatchObject({ isDockerfileApp: true, servicesToBuild: ["web"] });
+  expect(builds).toHaveLength(0);
+  expect(await deploy(shop, app("RUN echo one"))).toMatch(/"type":"build".*one.*"isOk":true/s);
+  const { changes = [] } = (await preview(shop, app("RUN echo one"))).preview ?? {};
+  expect(new Set(changes.map(({ action }) => action))).toEqual(new Set(["unchanged"]));
+  expect(await deploy(shop, app("RUN echo one", "2"))).toContain(succeeded);
+  expect(builds).toHaveLength(1);
+  expect(await deploy(shop, app("RUN echo two", "2"))).toContain(succeeded);
+  await shop.must("rollback shop");
+  expect(await deploy(shop, app("RUN echo one", "3"))).toContain(succeeded);
+  await cluster.sleep(30_000);
+  expect([builds.length, await shop.levels()]).toEqual([2, { web: "3" }]);
+  expect(await deploy(shop, { ...app("RUN echo one", "3"), recreate: true })).toContain(succeeded);
+  expect(builds).toHaveLength(3);
+});
+
+scenario("a failed build is a failed release, and changes neither the app nor its saved files", async (shop) => {
+  await deploy(shop, app(""));
+  const savedRequest = async () =>
+    JSON.parse(await shop.must("get secret wherry-deploy-shop -n shop -o json")).data["request.json"];
+  const before = [await shop.containerIds(), await savedRequest()];
+  expect(await deploy(shop, app("RUN exit 1"))).toMatch(/cannot build web.*"isOk":false/s);
+  expect([await shop.containerIds(), await savedRequest()]).toEqual(before);
+  expect(await shop.outcomes()).toEqual(["2 failed", "1 deployed"]);
+  const id = { type: "compose", namespace: "shop", name: "shop" };
+  expect(await post(shop, "release-log", { id, number: 2 })).toContain("exit 1");
+});
+
+scenario("the preview must be current before the build and after it", async (shop, cluster) => {
+  await deploy(shop, app(""));
+  const digest = (await preview(shop, app("RUN sleep 60"))).preview?.digest;
+  expect(await post(shop, "apply", { ...app("RUN echo other"), digest })).toContain("out of date");
+  expect(cluster.node.builder.builds).toHaveLength(1);
+  const slowDeploy = post(shop, "apply", { ...app("RUN sleep 60"), digest });
+  await cluster.sleep(5000);
+  expect(await deploy(shop, app("", "2"))).toContain(succeeded);
+  expect(await slowDeploy).toMatch(/"type":"build".*out of date/s);
+  expect(await shop.levels()).toEqual({ web: "2" });
+});
+
+scenario("a hazard that only the built image reveals can be confirmed", async (shop) => {
+  await deploy(shop, app("VOLUME /data"));
+  const request = { ...app(""), digest: (await preview(shop, app(""))).preview?.digest };
+  const id = /"hazards":.*?"id":"([^"]+)"/.exec(await post(shop, "apply", request))?.[1];
+  expect(id).toBeDefined();
+  expect(await post(shop, "apply", { ...request, allow: [id] })).toContain(succeeded);
+});
+
+scenario("only the Compose service whose context has changed is built", async (shop) => {
+  const text = "name: shop\nservices: {web: {build: web}, worker: {build: worker}}";
+  const project = (step: string) => [
+    { path: "compose.yaml", text },
+    { path: "web/Dockerfile", text: `FROM base\n${step}` },
+    { path: "worker/Dockerfile", text: "FROM base" },
+  ];
+  expect((await preview(shop, { files: project("").slice(0, 2) })).problem).toContain("cannot build worker");
+  expect(await deploy(shop, { files: project("") })).toContain(succeeded);
+  expect((await preview(shop, { files: project("RUN echo new") })).servicesToBuild).toEqual(["web"]);
+});
