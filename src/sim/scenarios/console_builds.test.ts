@@ -47,6 +47,13 @@ scenario("a failed build is a failed release, and changes neither the app nor it
   expect(await post(shop, "release-log", { id, number: 2 })).toContain("exit 1");
 });
 
+scenario("a built image that crashes is rolled back", async (shop) => {
+  await deploy(shop, app(""));
+  const events = await deploy(shop, app("CMD sim print oops exit 1", "2"));
+  expect(events).toMatch(/oops.*rolled back to release 1.*"isOk":false/s);
+  expect(await shop.levels()).toEqual({ web: "1" });
+});
+
 scenario("the preview must be current before the build and after it", async (shop, cluster) => {
   await deploy(shop, app(""));
   const digest = (await preview(shop, app("RUN sleep 60"))).preview?.digest;

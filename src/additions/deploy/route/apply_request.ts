@@ -7,6 +7,7 @@ import type { DeployContext, DeployEvent } from "../context.ts";
 import { missingRight } from "../failure_text.ts";
 import { refOf } from "../manifest.ts";
 import { checkBundle, type Preview, preview } from "../preview.ts";
+import { type Conclusion, concludeRelease } from "../releases/conclude.ts";
 import { type ReleaseOrigin, recordFailedBuild } from "../releases/recorder.ts";
 import { addToHistory, logOf } from "./history.ts";
 import type { LoadedRequest } from "./load_request.ts";
@@ -21,6 +22,8 @@ export interface RequestToApply extends LoadedRequest {
   readonly digest: string | undefined;
   readonly send: (event: ApplyEvent) => void;
 }
+
+const rolloutTimeoutMs = 300_000;
 
 /** Returns whether the deploy succeeded. Throws if it is rejected, or if a build fails. */
 export async function applyRequest(context: DeployContext, loaded: RequestToApply): Promise<boolean> {
@@ -61,7 +64,25 @@ async function buildAndApply(context: DeployContext, loaded: RequestToApply): Pr
   // Store the request with the release only if the saved files are in the same namespace as the release record.
   // Otherwise, users who may not read the files could read the request.
   const release = { ...origin, buildLog, request: saved?.namespace === bundle.namespace ? request : undefined };
-  return (await applyBundle(context, bundle, { ...options, digest, onChecked, release })).isOk;
+  const result = await applyBundle(context, bundle, { ...options, digest, onChecked, release });
+  if (loaded.buildPlan === undefined) return result.isOk;
+  // Like `wherry deploy`, wait until the built code runs, and roll back if it does not.
+  const { variables } = request;
+  const conclusion = await concludeRelease(context, bundle, result, {
+    ...origin,
+    variables,
+    timeoutMs: rolloutTimeoutMs,
+  });
+  if (conclusion.outcome === "failed") await context.report({ type: "error", text: describeFailure(conclusion) });
+  return conclusion.outcome === "deployed";
+}
+
+function describeFailure(failure: Extract<Conclusion, { outcome: "failed" }>): string {
+  const { message, logLines, rolledBackTo, notRolledBack } = failure;
+  const lines = [message, ...logLines.map((line) => `  ${line}`)];
+  if (rolledBackTo !== undefined) lines.push(`The app was rolled back to release ${rolledBackTo}.`);
+  if (notRolledBack !== undefined) lines.push(`The deploy was not rolled back, because ${notRolledBack}.`);
+  return lines.join("\n");
 }
 
 /**
@@ -70,7 +91,7 @@ async function buildAndApply(context: DeployContext, loaded: RequestToApply): Pr
  */
 async function withBuiltImages(context: DeployContext, loaded: RequestToApply, origin: ReleaseOrigin) {
   const { bundle, digest, options, buildPlan } = loaded;
-  if (!buildPlan?.servicesToBuild.length) return { bundle, digest, builds: buildPlan?.reused };
+  if (!buildPlan?.servicesToBuild.length) return { bundle, digest, builds: buildPlan?.reused, buildLog: undefined };
   const requireCurrentPreview = async () => requireApproved(await checkBundle(context, bundle, options), digest);
   await requireCurrentPreview();
   const { images, log, builds } = await runBuilds(context, buildPlan, loaded.send).catch(async (error: unknown) => {

@@ -58,13 +58,14 @@ interface ReleaseProps {
 
 /** The release's number and commit, and who deployed it when. */
 export function ReleaseTitle({ release, nowMs }: Omit<ReleaseProps, "id">) {
-  const { number, restores, commit, user, via, at } = release;
+  const { number, restores, commit, user, via, at, failure } = release;
   const origin = [`${user} (${strings.via.get(via) ?? via})`, ago(at, nowMs)];
   return (
     <span class="release-title">
       <strong>{strings.release(number)}</strong>
       {restores !== undefined && ` (${strings.restores(restores)})`} {commit && <CommitLine commit={commit} />}
       <small>{origin.concat(commit ? strings.committedBy(commit.author) : []).join(", ")}</small>
+      {failure && <small>{failure}</small>}
     </span>
   );
 }

@@ -35,9 +35,9 @@ export function SourcePage({ rest: [name = "", step], cluster, nowMs }: ViewProp
       </>
     );
   const post = (verb: string) => action.run(() => requestSource("POST", [name, verb])).then(refresh);
-  const sync = async () => {
-    const question = { title: strings.syncTitle, text: strings.syncText, verb: strings.sync };
-    if (source.status.drift.length === 0 || (await confirmAction(question))) await post("sync");
+  const sync = async (verb: "sync" | "rebuild") => {
+    const question = { title: strings.syncTitle, text: strings.syncText, verb: strings[verb] };
+    if (source.status.drift.length === 0 || (await confirmAction(question))) await post(verb);
   };
   const remove = async () => {
     const question = { title: strings.removeTitle(name), text: strings.removeText, verb: strings.remove };
@@ -67,9 +67,14 @@ export function SourcePage({ rest: [name = "", step], cluster, nowMs }: ViewProp
           </>
         }
       >
-        <button type="button" class="primary" disabled={action.isBusy || isPaused} onClick={sync}>
+        <button type="button" class="primary" disabled={action.isBusy || isPaused} onClick={() => sync("sync")}>
           <Icon name="restart" /> {strings.sync}
         </button>
+        {build && (
+          <button type="button" disabled={action.isBusy || isPaused} onClick={() => sync("rebuild")}>
+            {strings.rebuild}
+          </button>
+        )}
         <button type="button" disabled={action.isBusy} onClick={() => post(isPaused ? "resume" : "pause")}>
           <Icon name={isPaused ? "play" : "pause"} /> {isPaused ? strings.resume : strings.pause}
         </button>

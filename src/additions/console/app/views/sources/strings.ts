@@ -11,6 +11,7 @@ export const strings = {
   never: "Never",
   nothingApplied: "Nothing applied yet",
   sync: "Sync now",
+  rebuild: "Rebuild",
   pause: "Pause",
   resume: "Resume",
   remove: "Remove",
