@@ -158,43 +158,6 @@ export const strings = {
     commandLine: "command line",
     andMore: (more: number) => ` and ${more} more`,
   },
-  revisions: {
-    title: "Revisions",
-    from: "From",
-    to: "To",
-    same: "These revisions are identical.",
-    back: (revision: number) => `Roll back to revision ${revision}`,
-    confirm: (revision: number) => `Roll back to revision ${revision}?`,
-    consequences: "This replaces all pods of this app. Volumes, ConfigMaps and Secrets are not rolled back.",
-    verb: "Roll back",
-    done: (revision: number) => `Rolled back to revision ${revision}. The pods are being replaced.`,
-  },
-  editor: {
-    states: { checking: "Checking...", fine: "The manifest is valid.", wrong: "The manifest is invalid" },
-    line: (line: number) => `Line ${line}:`,
-    keys: "Press Ctrl+Space for suggestions. To leave the editor, press Escape and then Tab.",
-    noObject: "A manifest must be a map with apiVersion, kind and metadata.",
-    unknown: (name: string, near: string | undefined) =>
-      `Unknown field "${name}".${near === undefined ? "" : ` Did you mean "${near}"?`}`,
-    wrongType: (wanted: string, found: string) => `This must be of type ${wanted}, not ${found}.`,
-    quote: " Put it in quotes.",
-    oneOf: (values: readonly unknown[]) => `Allowed values: ${values.join(", ")}.`,
-    required: (fields: readonly string[]) => `Required fields: ${fields.join(", ")}.`,
-    octal: (typed: string) => `Write 0o${typed.slice(1)} if this is octal; otherwise remove the leading zero.`,
-    conflict: (fields: readonly string[]) =>
-      `Another client changed ${fields.join(", ")} while you were editing. Copy your change, cancel, and edit again.`,
-  },
-  logs: {
-    search: "Search",
-    follow: "Follow",
-    waiting: "No log output yet.",
-    notFound: "No matching lines.",
-    dropped: "Older lines are hidden. Use the search to find them.",
-    allPods: "All pods",
-    gone: (pod: string) => `${pod} (deleted)`,
-    some: (followed: number, all: number) =>
-      `Following ${followed} of ${all} containers. Select a pod to see the others.`,
-  },
   shell: {
     of: (container: string) => `A shell in the container ${container}.`,
     ended: "The shell has exited.",

@@ -64,8 +64,15 @@ async function buildAndApply(context: DeployContext, loaded: RequestToApply): Pr
   // Store the request with the release only if the saved files are in the same namespace as the release record.
   // Otherwise, users who may not read the files could read the request.
   const release = { ...origin, buildLog, request: saved?.namespace === bundle.namespace ? request : undefined };
-  const result = await applyBundle(context, bundle, { ...options, digest, onChecked, release });
-  if (loaded.buildPlan === undefined) return result.isOk;
+  const hasBuilds = loaded.buildPlan !== undefined;
+  const result = await applyBundle(context, bundle, {
+    awaitsReplacement: !hasBuilds,
+    ...options,
+    digest,
+    onChecked,
+    release,
+  });
+  if (!hasBuilds) return result.isOk;
   // Like `wherry deploy`, wait until the built code runs, and roll back if it does not.
   const { variables } = request;
   const conclusion = await concludeRelease(context, bundle, result, {

@@ -68,7 +68,7 @@ export async function loadRequest(
 }
 
 async function resolveRequest(api: RestClient, read: ReadResult, request: DeployRequest) {
-  const bundle: Bundle = await resolveBundle(api, read, request.namespace);
+  const bundle: Bundle = { ...(await resolveBundle(api, read, request.namespace)), overlapsVersions: "ifNew" };
   const name = bundle.project ?? request.name;
   if (name && !/^[a-z0-9]([a-z0-9-]*[a-z0-9])?$/.test(name))
     throw new DeployError(`"${name}" is not a valid name: use lower-case letters, digits and hyphens`);

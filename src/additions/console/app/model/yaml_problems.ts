@@ -1,6 +1,7 @@
 /** Validates a manifest as it is typed, and finds the field at the cursor. The functions here are pure. */
+
 import { isMap, isNode, isScalar, isSeq, parseDocument } from "yaml";
-import { strings } from "../strings.ts";
+import { editorStrings as texts } from "./editor_strings.ts";
 import { type FieldSchemas, type Schema, typesOf } from "./field_schemas.ts";
 
 export interface Problem {
@@ -8,8 +9,6 @@ export interface Problem {
   readonly to: number;
   readonly message: string;
 }
-
-const { editor: texts } = strings;
 
 function rangeOf(node: unknown): Pick<Problem, "from" | "to"> {
   const [from = 0, to = 0] = (isNode(node) && node.range) || [];

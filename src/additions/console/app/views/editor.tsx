@@ -10,6 +10,7 @@ import { command } from "../../../diagnosis/command_text.ts";
 import { ApiFailure, read } from "../api.ts";
 import { Command } from "../components.tsx";
 import type { Resource } from "../model/actions.ts";
+import { editorStrings as texts } from "../model/editor_strings.ts";
 import { FieldSchemas, type OpenApi } from "../model/field_schemas.ts";
 import { cursorAt, type Problem, problemsOf, rangeOfField } from "../model/yaml_problems.ts";
 import { strings } from "../strings.ts";
@@ -29,7 +30,6 @@ interface ValidationResult {
   readonly problems: readonly (Problem & { readonly line: number })[];
 }
 
-const { editor: texts } = strings;
 const lintDelayMs = 400;
 
 /** A YAML editor that validates against the kind's schema and then on the server, and explains the current field. */

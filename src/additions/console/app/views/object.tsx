@@ -4,6 +4,7 @@ import { ApiFailure, applyChange, read } from "../api.ts";
 import { Command, Failure } from "../components.tsx";
 import { linkTo, usePolled } from "../hooks.ts";
 import { changeRequestOf, qualifiedResourceName } from "../model/actions.ts";
+import { editorStrings } from "../model/editor_strings.ts";
 import { conflictsOf, type Json, patchOf, withoutManagers, yamlOf } from "../model/manifest.ts";
 import { pathOf, withoutQuorum } from "../model/paths.ts";
 import { strings } from "../strings.ts";
@@ -50,7 +51,7 @@ export function ObjectView({ group, plural, namespace, name }: ObjectProps) {
       const userPatch = patchOf(base, await parseDraft<Json>(text));
       const latest = withoutManagers(await read<AnyObject>(path));
       const conflicts = conflictsOf(userPatch, patchOf(base, latest));
-      if (conflicts.length > 0) throw new ApiFailure(409, strings.editor.conflict(conflicts));
+      if (conflicts.length > 0) throw new ApiFailure(409, editorStrings.conflict(conflicts));
       await send(userPatch, false);
       setDraft(undefined);
       setOutcome(strings.browse.saved);

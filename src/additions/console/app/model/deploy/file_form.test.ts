@@ -51,3 +51,10 @@ test("a saved variable is kept when its service is removed from the files", () =
   const form = { ...emptyFileForm, files: [{ path: "", text: "services:" }], variables: { ...saved, TYPO: "1" } };
   expect(requestOf(form, [], saved)?.variables).toEqual(saved);
 });
+
+test("pasted text is a Dockerfile unless its FROM is inside YAML", () => {
+  const nameOf = (text: string) => requestOf({ ...emptyFileForm, files: [{ path: "", text }] })?.paths;
+  expect(nameOf("\uFEFFFROM busybox\r\nEXPOSE 80")).toEqual(["Dockerfile"]);
+  expect(nameOf("# The shop\nARG V=1\nfrom busybox:$V")).toEqual(["Dockerfile"]);
+  expect(nameOf("kind: ConfigMap\ndata:\n  file: |\n    FROM busybox")).toEqual(["manifest.yaml"]);
+});

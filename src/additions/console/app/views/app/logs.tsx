@@ -9,6 +9,7 @@ import { LiveLogs, sourcesOf } from "../../live_logs.ts";
 import type { App } from "../../model/apps.ts";
 import { type LogLine, LogLines } from "../../model/log_lines.ts";
 import { strings } from "../../strings.ts";
+import { logStrings } from "./log_strings.ts";
 
 const [maxStoredLines, maxShownLines] = [20_000, 200];
 /**
@@ -44,7 +45,7 @@ export function Logs({ app, events }: LogsProps) {
         value={selectedPodName}
         onChange={({ currentTarget }) => setSelectedPodName(currentTarget.value)}
       >
-        <option value="">{strings.logs.allPods}</option>
+        <option value="">{logStrings.allPods}</option>
         {app.pods.map(({ metadata: { name } }) => (
           <option key={name}>{name}</option>
         ))}
@@ -93,7 +94,7 @@ function Lines({ pods, events, podSelect }: LinesProps) {
       const [name = "", lastLines] = [event.involvedObject.name, event.metadata.annotations?.[lastLinesAnnotation]];
       if (lastLines === undefined) continue;
       seenPods.add(name);
-      for (const text of lastLines.split("\n")) add(strings.logs.gone(name), text, lastSeenMs(event));
+      for (const text of lastLines.split("\n")) add(logStrings.gone(name), text, lastSeenMs(event));
     }
   }, [events, pods]);
   // While following is off, the version stays the same, so new lines are not rendered.
@@ -106,7 +107,7 @@ function Lines({ pods, events, podSelect }: LinesProps) {
   return (
     <>
       <div class="bar">
-        <Search name={strings.logs.search} value={search} set={setSearch} />
+        <Search name={logStrings.search} value={search} set={setSearch} />
         {podSelect}
         <label>
           <input
@@ -114,15 +115,15 @@ function Lines({ pods, events, podSelect }: LinesProps) {
             checked={isFollowing}
             onChange={({ currentTarget }) => setFollowing(currentTarget.checked)}
           />{" "}
-          {strings.logs.follow}
+          {logStrings.follow}
         </label>
       </div>
-      {sources.length > maxFollowedLogs && <p class="quiet">{strings.logs.some(maxFollowedLogs, sources.length)}</p>}
+      {sources.length > maxFollowedLogs && <p class="quiet">{logStrings.some(maxFollowedLogs, sources.length)}</p>}
       {/* biome-ignore lint/a11y/noNoninteractiveTabindex: it must be scrollable by keyboard */}
       <div class="logs" ref={logBox} tabIndex={0} role="log" aria-label={strings.app.logs} aria-live="off">
         <div>
-          {rows.length === maxShownLines && <p class="quiet">{strings.logs.dropped}</p>}
-          {rows.length === 0 && <p class="quiet">{search === "" ? strings.logs.waiting : strings.logs.notFound}</p>}
+          {rows.length === maxShownLines && <p class="quiet">{logStrings.dropped}</p>}
+          {rows.length === 0 && <p class="quiet">{search === "" ? logStrings.waiting : logStrings.notFound}</p>}
           {rows}
         </div>
       </div>

@@ -20,8 +20,7 @@ interface RevisionsProps {
   readonly nowMs: number;
 }
 
-const { revisions: texts } = strings;
-const { revisions: releaseTexts } = releaseStrings;
+const { revisions: texts } = releaseStrings;
 
 /** Shows the diff between two revisions of a workload, and offers a rollback. */
 export function Revisions({ app, revisions, nowMs }: RevisionsProps) {
@@ -37,8 +36,7 @@ export function Revisions({ app, revisions, nowMs }: RevisionsProps) {
   if (from === undefined || to === undefined) return null;
   const releaseHint = hasReleases && (
     <Notice tone="info">
-      {releaseTexts.scope} {source && releaseTexts.source(source.name)}{" "}
-      <a href={linkToProject(app)}>{releaseTexts.link}</a>
+      {texts.scope} {source && texts.source(source.name)} <a href={linkToProject(app)}>{texts.link}</a>
     </Notice>
   );
   const rollBack = async () => {

@@ -14,6 +14,13 @@ import { useReleases } from "./use_releases.ts";
 
 const tones = { deployed: "good", failed: "bad", unfinished: "warning" } as const;
 
+const contentNumber = ({ restores, number }: Release) => restores ?? number;
+
+function canRestore(release: Release, current: Release | undefined): boolean {
+  const isRunning = current?.outcome === "deployed" && contentNumber(current) === contentNumber(release);
+  return release.outcome === "deployed" && release.isSaved === true && !isRunning;
+}
+
 interface ReleasesProps {
   readonly id: DeploymentId;
   /** Whether the title names the deployment, because the page shows several. */
@@ -32,7 +39,7 @@ export function Releases({ id, showsName, nowMs }: ReleasesProps) {
         {releases.map((release) => (
           <li key={release.number}>
             <ReleaseRow id={id} release={release} nowMs={nowMs} />
-            {release !== current && release.outcome === "deployed" && release.isSaved && (
+            {canRestore(release, current) && (
               <a
                 class="button"
                 aria-label={strings.rollBackTo(release.number)}

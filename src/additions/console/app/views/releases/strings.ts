@@ -1,4 +1,4 @@
-/** The UI strings for releases and rollbacks. */
+/** The UI strings for releases, revisions and rollbacks. */
 export const strings = {
   title: "Releases",
   titleOf: (name: string) => `Releases of ${name}`,
@@ -19,6 +19,15 @@ export const strings = {
   rollBack: "Roll back",
   rollBackTo: (number: number) => `Roll back to release ${number}`,
   revisions: {
+    title: "Revisions",
+    from: "From",
+    to: "To",
+    same: "These revisions are identical.",
+    back: (revision: number) => `Roll back to revision ${revision}`,
+    confirm: (revision: number) => `Roll back to revision ${revision}?`,
+    consequences: "This replaces all pods of this app. Volumes, ConfigMaps and Secrets are not rolled back.",
+    verb: "Roll back",
+    done: (revision: number) => `Rolled back to revision ${revision}. The pods are being replaced.`,
     scope: "A revision holds only this app's pod template. Use it to undo a change that you made in the app's tabs.",
     source: (name: string) => `The Git source ${name} overwrites it at its next commit or sync.`,
     link: "To undo a deploy, roll back to one of the project's releases.",

@@ -13,12 +13,12 @@ import type { ViewProps } from "../../view_props.ts";
 import { AddressLink, linkToApp } from "../apps.tsx";
 import { Choice } from "../data/choice.tsx";
 import { confirmHazards } from "../deploy/hazards.tsx";
-import { Releases } from "../releases/releases.tsx";
+import { Releases, ReleaseTitle } from "../releases/releases.tsx";
 import { useReleases } from "../releases/use_releases.ts";
 import { BuildCard } from "./build_log.tsx";
 import { requestSource, saveSource, sourcePath } from "./source_api.ts";
 import { SourceFields, useSourceForm } from "./source_fields.tsx";
-import { ago, CommitLine, Commits, StateBadge, StateNotice } from "./source_parts.tsx";
+import { ago, CommitLine, Commits, StateBadge, StateNotice, useRollback } from "./source_parts.tsx";
 import { strings } from "./strings.ts";
 import { CommitStatusCard, WebhookCard } from "./webhook.tsx";
 
@@ -147,20 +147,21 @@ function History({ source, nowMs }: { readonly source: Source; readonly nowMs: n
 function Summary({ source, nowMs }: { readonly source: Source; readonly nowMs: number }) {
   const { spec, status } = source;
   const { applied } = status;
+  const rollback = useRollback(source);
   const rows = [
     [strings.repository, spec.url],
     [strings.form.ref, spec.ref || strings.form.refPlaceholder],
     [strings.form.path, spec.path || strings.form.pathPlaceholder],
     [strings.columns.namespace, source.namespace],
     [strings.runsAs, source.user],
-    [strings.applied, ago(applied?.at, nowMs)],
+    [strings.applied, ago((rollback ?? applied)?.at, nowMs)],
     [strings.columns.checked, ago(source.checkedAt, nowMs)],
   ];
   return (
     <Card title={strings.deployed}>
-      {applied === undefined ? (
-        <p>{strings.nothingApplied}</p>
-      ) : (
+      {rollback && <ReleaseTitle release={rollback} nowMs={nowMs} />}
+      {!rollback && !applied && <p>{strings.nothingApplied}</p>}
+      {!rollback && applied && (
         <p class="source-commit">
           <CommitLine commit={applied.commit} />
           <small>{strings.byAuthor(applied.commit.author, ago(applied.commit.time, nowMs))}</small>

@@ -1,11 +1,13 @@
 import type { ComponentChildren } from "preact";
 import { ageOf } from "../../../../../lib/duration.ts";
+import { appliedReleases, type Release } from "../../../../deploy/releases/release.ts";
 import type { Commit } from "../../../../sources/git/git.ts";
 import type { Source } from "../../../../sources/source.ts";
 import { shortCommit, stateText } from "../../../../sources/source_text.ts";
 import { linkTo } from "../../hooks.ts";
 import { Badge, Notice } from "../../ui/index.ts";
 import { LogText } from "../releases/log_text.tsx";
+import { useReleases } from "../releases/use_releases.ts";
 import { strings } from "./strings.ts";
 
 const tones = {
@@ -31,13 +33,20 @@ export function StateBadge({ source }: { readonly source: Parameters<typeof stat
   return <Badge tone={tones[stateText(source)]}>{stateText(source)}</Badge>;
 }
 
+/** Returns the current release if it is a rollback. The source's last applied commit is then not the one that runs. */
+export function useRollback({ namespace, status }: Source): Release | undefined {
+  const [current] = appliedReleases(useReleases(namespace)(status.deployment));
+  return current?.restores === undefined ? undefined : current;
+}
+
 /** One line with a Git source's name, state and deployed commit. */
 export function SourceLine({ source }: { readonly source: Source }) {
   const { name, spec, status } = source;
+  const commit = (useRollback(source) ?? status.applied)?.commit;
   return (
     <p class="source-commit">
       <a href={linkTo("sources", name)}>{name}</a> <StateBadge source={source} />{" "}
-      {status.applied && <CommitLine commit={status.applied.commit} />}
+      {commit && <CommitLine commit={commit} />}
       <small>{`${spec.url} ${spec.ref}`}</small>
     </p>
   );

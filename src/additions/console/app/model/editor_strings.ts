@@ -1,0 +1,16 @@
+/** The UI strings of the YAML editor, which the first page does not load. */
+export const editorStrings = {
+  states: { checking: "Checking...", fine: "The manifest is valid.", wrong: "The manifest is invalid" },
+  line: (line: number) => `Line ${line}:`,
+  keys: "Press Ctrl+Space for suggestions. To leave the editor, press Escape and then Tab.",
+  noObject: "A manifest must be a map with apiVersion, kind and metadata.",
+  unknown: (name: string, near: string | undefined) =>
+    `Unknown field "${name}".${near === undefined ? "" : ` Did you mean "${near}"?`}`,
+  wrongType: (wanted: string, found: string) => `This must be of type ${wanted}, not ${found}.`,
+  quote: " Put it in quotes.",
+  oneOf: (values: readonly unknown[]) => `Allowed values: ${values.join(", ")}.`,
+  required: (fields: readonly string[]) => `Required fields: ${fields.join(", ")}.`,
+  octal: (typed: string) => `Write 0o${typed.slice(1)} if this is octal; otherwise remove the leading zero.`,
+  conflict: (fields: readonly string[]) =>
+    `Another client changed ${fields.join(", ")} while you were editing. Copy your change, cancel, and edit again.`,
+} as const;

@@ -1,0 +1,12 @@
+/** The UI strings of an app's Logs tab, which the first page does not load. */
+export const logStrings = {
+  search: "Search",
+  follow: "Follow",
+  waiting: "No log output yet.",
+  notFound: "No matching lines.",
+  dropped: "Older lines are hidden. Use the search to find them.",
+  allPods: "All pods",
+  gone: (pod: string) => `${pod} (deleted)`,
+  some: (followed: number, all: number) =>
+    `Following ${followed} of ${all} containers. Select a pod to see the others.`,
+} as const;
