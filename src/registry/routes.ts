@@ -85,6 +85,9 @@ export const routes: readonly Route[] = [
     ["POST /wherry/v1/deploy/remove", "users", callerRights, "Removes an app"],
     ["POST /wherry/v1/deploy/stop", "users", callerRights, "Stops a project"],
     ["POST /wherry/v1/deploy/start", "users", callerRights, "Starts a project"],
+    ["POST /wherry/v1/deploy/release-log", "users", "`get` on the release's Secret", "Returns a release's logs"],
+    ["POST /wherry/v1/deploy/preview-rollback", "users", callerRights, "Plans a rollback"],
+    ["POST /wherry/v1/deploy/rollback", "users", callerRights, "Restores a release"],
     ["POST /wherry/v1/deploy/follow", "users", "The user who started the run", "Streams the progress of a run"],
 
     ["POST /wherry/v1/builds/:namespace", "admins", "`create` on `builds.wherry` in the namespace", "Builds an image, and streams its log"],

@@ -5,8 +5,6 @@ import { type Shop, scenario } from "./shop.test_support.ts";
 
 const app = (step: string, level = "1"): DeployRequest => ({
   name: "shop",
-  host: "shop.example.com",
-  tls: "internal",
   variables: { LEVEL: level },
   files: [{ path: "Dockerfile", text: `FROM base\nENV PROJECT=shop SERVICE=web\nEXPOSE 80\n${step}` }],
 });
@@ -84,4 +82,10 @@ scenario("only the Compose service whose context has changed is built", async (s
   expect((await preview(shop, { files: project("").slice(0, 2) })).problem).toContain("cannot build worker");
   expect(await deploy(shop, { files: project("") })).toContain(succeeded);
   expect((await preview(shop, { files: project("RUN echo new") })).servicesToBuild).toEqual(["web"]);
+});
+
+scenario("a domain adds an Ingress with the chosen TLS mode", async (shop) => {
+  const response = await preview(shop, { ...app(""), host: "shop.example.com", tls: "internal" });
+  const ingress = JSON.stringify(response.preview?.changes.find(({ object }) => object.kind === "Ingress"));
+  for (const text of ["shop.example.com", "internal"]) expect(ingress).toContain(text);
 });

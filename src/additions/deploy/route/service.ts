@@ -1,6 +1,7 @@
 /** Implements the deploy API: previews, applies, rollbacks and removals, with concurrency and time limits. */
 
 import type { RestClient } from "../../../client/rest/api_connection.ts";
+import { findObject } from "../../../client/rest/object.ts";
 import { type Clock, sleep } from "../../../env/clock.ts";
 import { describeError, type Log } from "../../../env/log.ts";
 import type { Random } from "../../../env/random.ts";
@@ -12,7 +13,7 @@ import { missingRight } from "../failure_text.ts";
 import { readWithPlaceholders } from "../generated_values.ts";
 import { type Preview, preview } from "../preview.ts";
 import type { Reader, ReadResult } from "../read/input.ts";
-import { readRecord } from "../record/store.ts";
+import { readRecord, recordPath } from "../record/store.ts";
 import { readBuildLog, readLog } from "../releases/content.ts";
 import {
   type FindOwningSource,
@@ -173,8 +174,11 @@ export class DeployService {
 
   async #planRollback(context: DeployContext, { id, prune, runJobs, byTag, ...rest }: ReleaseRollbackRequest) {
     const record = await readRecord(context.api, id);
-    if (record === undefined)
-      throw new DeployError(`the namespace ${id.namespace} has no app ${id.name} that you may see`);
+    if (record === undefined) {
+      // This throws if the caller lacks the right to read the record, which `readRecord` does not report.
+      await findObject(context.api, recordPath(id));
+      throw new DeployError(`the namespace ${id.namespace} has no app ${id.name}`);
+    }
     return planManualRollback(context, {
       ...rest,
       record,

@@ -123,6 +123,13 @@ function variantsOf({ server }: AccessCluster, { method, path, listener }: Route
         setup: projectSetupRequests(namespace, name === "deploy/start"),
         body: { namespace, project: "project" },
       }));
+    case "deploy/release-log":
+    case "deploy/preview-rollback":
+    case "deploy/rollback":
+      return perNamespace((namespace) => ({
+        setup: [{ method: "POST", path: "/wherry/v1/deploy/apply", body: { files, namespace, name: "released" } }],
+        body: { id: { type: "manifests", namespace, name: "released" }, number: 1 },
+      }));
     case "sources":
       return method === "GET" ? { "": {} } : { "": { body: { url: "https://git.example/app.git" } } };
     case "sources/:name/commit-status":
