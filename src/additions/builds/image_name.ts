@@ -1,7 +1,7 @@
 /** The names of built images: `wherry.invalid/NAMESPACE/NAME:DIGEST`. */
+import { builtImagePrefix } from "../wherry_api/deploy/built_images.ts";
 
-/** `.invalid` never resolves (RFC 2606), so no registry can serve other content under such a name. */
-export const builtImagePrefix = "wherry.invalid/";
+export { builtImagePrefix };
 
 /**
  * The number of hex digits in a tag. A tag must be too long to guess, because any pod that knows an image's name can

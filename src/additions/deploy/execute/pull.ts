@@ -12,6 +12,7 @@ import { podKind } from "../../../kinds/core/pod.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
 import { canonicalJson } from "../../../lib/json/fields.ts";
 import { fieldOf } from "../../../lib/record.ts";
+import { builtImagePrefix } from "../../builds/image_name.ts";
 import { imagePulledReason, imagePullLabel } from "../../wherry_api/deploy/compose_label.ts";
 import type { DeployContext } from "../context.ts";
 import { missingRight } from "../failure_text.ts";
@@ -56,7 +57,8 @@ export async function pullImages(
   );
   if (spec === undefined || containers.length === 0) return;
   const images = [...new Set(containers.map(({ image }) => image))].join(", ");
-  await context.report({ type: "progress", text: `pulling ${images} for ${manifest.name}` });
+  if (!containers.every(({ image }) => image?.startsWith(builtImagePrefix)))
+    await context.report({ type: "progress", text: `pulling ${images} for ${manifest.name}` });
   const nodes =
     live === undefined || placementOf(spec) === placementOf(oldSpec)
       ? nodesWithReadyPods(spec, manifest, live, observed)

@@ -89,7 +89,10 @@ export async function rollBackTrial(
     const rollback = await prepareRollback(context, { id, owner, number, pins });
     if ((await stopsOf(context.api, rollback.bundle)).length > 0) return { obstacle: "a service was stopped" };
     // Check again under the deploy lock, which a newer deploy may have held in the meantime.
-    const onChecked = async () => requireOwn(await visibleReleases(context, id));
+    const onChecked = async () => {
+      requireOwn(await visibleReleases(context, id));
+      await context.report({ type: "progress", text: `rolling back to release ${number}` });
+    };
     return { result: await applyRollback(context, rollback, origin, { ...options, onChecked }), release: number };
   } catch (error) {
     if (error instanceof LockLostError) return { obstacle: "another command has interrupted the rollback" };

@@ -14,13 +14,17 @@ import { jobKind } from "../../../kinds/batch/job.ts";
 import { podKind } from "../../../kinds/core/pod.ts";
 import type { AnyKind } from "../../../kinds/kind.ts";
 import { isForbidden } from "../../../kinds/meta/status_error.ts";
+import { fieldOf } from "../../../lib/record.ts";
 import type { Health } from "../../diagnosis/app_health.ts";
 import { type ClusterObjects, clusterApps } from "../../diagnosis/apps.ts";
 import { hasProblem } from "../../diagnosis/diagnosis.ts";
 import type { RolloutStatus } from "../../diagnosis/observation.ts";
 import { hasCrashed, isReady, isWithinGrace, statusesOf } from "../../diagnosis/pod_view.ts";
+import { mustKeepRunning } from "../../wherry_api/deploy/built_images.ts";
+import { hasCompleted } from "../../wherry_api/deploy/compose_settings.ts";
 import { entranceOutcome } from "../execute/entrance_outcome.ts";
 import { keyOf, type ObjectRef, objectReference } from "../manifest.ts";
+import { containersOf } from "../record/workloads.ts";
 
 /** A workload that is failing or not ready yet, or an object whose host or port is in use. */
 export interface Rollout {
@@ -84,16 +88,37 @@ export async function readWorkloads(
 const startupGraceMs = 45_000;
 
 export function rolloutsOf(workloads: readonly LiveWorkload[], appliedAt: string, nowMs: number): Rollout[] {
-  return workloads.flatMap(({ ref: object, rollout, health }): Rollout[] => {
+  return workloads.flatMap((workload): Rollout[] => {
+    const { ref: object, rollout, health } = workload;
+    if (isExitedServer(workload))
+      return [{ object, isFailing: !isWithinGrace(appliedAt, nowMs, startupGraceMs), message: exitedServerMessage }];
     if (rollout?.state === "stalled") return [{ object, isFailing: true, message: rollout.reason }];
     if (health !== undefined && isBroken(health, nowMs)) {
       const isFailing = health.state === "failed" || !isWithinGrace(appliedAt, nowMs, startupGraceMs);
-      return [{ object, isFailing, message: health.reason ?? "", ...(health.state === "failed" && { isFinal: true }) }];
+      return [{ object, isFailing, message: problemOf(health), ...(health.state === "failed" && { isFinal: true }) }];
     }
     if (rollout?.state === "progressing") return [{ object, isFailing: false, message: rollout.reason }];
     const isStarting = health?.state === "starting" && health.ready < health.wanted;
     return isStarting ? [{ object, isFailing: false, message: "its pods are starting" }] : [];
   });
+}
+
+/** Omits the number of ready pods while the previous version's pods make up that number. */
+function problemOf({ reason = "", rollout, ready, wanted }: Health): string {
+  if (rollout === undefined || ready < wanted) return reason;
+  return reason.replace(`${ready} of ${wanted} pods ready`, "a pod is failing during the rollout");
+}
+
+const exitedServerMessage = 'it has a port, but has exited with 0. If it is a one-shot step, set restart: "no"';
+
+/** Whether a Compose service that is expected to serve without a pause has completed instead. */
+function isExitedServer({ object, health }: LiveWorkload): boolean {
+  if (!mustKeepRunning(fieldOf(object, "spec", "minReadySeconds"), containersOf(object))) return false;
+  const imagesOf = (one: AnyObject) =>
+    containersOf(one)
+      .map(({ image }) => image)
+      .join();
+  return health?.pods.some((pod) => hasCompleted(pod) && imagesOf(pod) === imagesOf(object)) === true;
 }
 
 /**

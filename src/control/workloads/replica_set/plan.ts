@@ -1,3 +1,4 @@
+import { mustKeepRunning } from "../../../additions/wherry_api/deploy/built_images.ts";
 import { hasCompleted } from "../../../additions/wherry_api/deploy/compose_settings.ts";
 import { rfc3339 } from "../../../env/clock.ts";
 import type { ReplicaSet, ReplicaSetStatus } from "../../../kinds/apps/replica_set.ts";
@@ -36,8 +37,8 @@ export interface ReplicaSetPlan {
 }
 
 /**
- * Whether the pod belongs to a Compose service and has completed. Such a pod still counts as an available replica, so
- * that it is not run again.
+ * Whether the pod belongs to a Compose service and has completed. Such a pod still counts as a replica, so that it
+ * is not run again.
  */
 const isDone = (pod: ObservedPod) => pod.metadata.deletionTimestamp === undefined && hasCompleted(pod);
 const isReplica = (pod: ObservedPod) => isPodActive(pod) || isDone(pod);
@@ -118,13 +119,16 @@ export function replicaSetStatus(
         ? editable(previousFailure)
         : { type: "ReplicaFailure", status: "True", lastTransitionTime: rfc3339(nowMs), ...failure },
     );
+  // A server that has exited is not available, so a rolling update keeps the previous version running.
+  const hasSucceeded = (pod: ObservedPod) => isDone(pod) && !mustKeepRunning(minReadySeconds, pod.spec.containers);
   return {
     replicas: active.length,
     ...nonZero({
       fullyLabeledReplicas: active.filter(({ metadata }) => matchesMap(templateLabels, metadata.labels)).length,
-      readyReplicas: active.filter((pod) => isPodReady(pod) || isDone(pod)).length,
-      availableReplicas: active.filter((pod) => isDone(pod) || untilAvailableMs(pod, minReadySeconds, nowMs) === 0)
-        .length,
+      readyReplicas: active.filter((pod) => isPodReady(pod) || hasSucceeded(pod)).length,
+      availableReplicas: active.filter(
+        (pod) => hasSucceeded(pod) || untilAvailableMs(pod, minReadySeconds, nowMs) === 0,
+      ).length,
     }),
     terminatingReplicas: pods.filter((pod) => pod.metadata.deletionTimestamp !== undefined && !isPodTerminal(pod))
       .length,
