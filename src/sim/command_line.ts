@@ -33,6 +33,12 @@ export interface WorkingDirectory {
   readonly files: SimPodFiles;
 }
 
+interface HostOptions {
+  readonly directory?: WorkingDirectory;
+  /** How far the command's wall clock is ahead of the node's. */
+  readonly clockOffsetMs?: number;
+}
+
 const throwUnavailable = (): never => {
   throw new Error("this effect is not available in the simulator");
 };
@@ -66,11 +72,15 @@ export async function runWherry(
   sim: Simulation,
   node: SimulatedNode,
   argv: readonly string[],
-  { environment = {}, directory, ...options }: CommandOptions & { readonly directory?: WorkingDirectory } = {},
+  { environment = {}, directory, clockOffsetMs = 0, ...options }: CommandOptions & HostOptions = {},
 ): Promise<CommandResult> {
   const disk = withKubeconfig(node);
   const effects: HostEffects = {
-    clock: sim.clock,
+    clock: {
+      now: () => sim.clock.now() + clockOffsetMs,
+      monotonicMs: () => sim.clock.monotonicMs(),
+      schedule: (...args) => sim.clock.schedule(...args),
+    },
     disk,
     random: sim.random.fork(),
     pki: new SimulatedPki(sim.clock),

@@ -50,6 +50,8 @@ export interface DeployCluster {
   readonly simulated?: {
     /** Calls the listener at the instant when a container starts, with all running containers. */
     onStart(listener: (started: Container, running: readonly Container[]) => void): void;
+    /** The number of builds that have started. */
+    buildCount(): number;
     /** Kills the server, and resolves when it serves again. */
     restartServer(): Promise<void>;
   };

@@ -68,6 +68,17 @@ const newReleaseChange =
     project.migration = { release: ++project.serial, outcome };
   };
 
+/** Changes the source code of a built service. */
+const newCodeChange =
+  (isBroken: boolean): Change =>
+  (project, _, choice) => {
+    const service = pick(
+      project.services.filter(({ build }) => build),
+      choice,
+    );
+    if (service !== undefined) service.build = { code: ++project.serial, isBroken };
+  };
+
 const changes = {
   "rename-service"(_, service) {
     service.name = service.name.startsWith("new-") ? service.name.slice("new-".length) : `new-${service.name}`;
@@ -174,6 +185,8 @@ const changes = {
   scale(_, service, choice) {
     if (service.ports.length === 0) service.replicas = 1 + ((service.replicas + (choice % 2)) % 3);
   },
+  code: newCodeChange(false),
+  "break-build": newCodeChange(true),
   release: newReleaseChange("succeeds"),
   "slow-release": newReleaseChange("slow"),
   "failing-release": newReleaseChange("fails"),

@@ -3,7 +3,7 @@
  * version could lose. A service's role identifies it across renames. An orphan is a service that still runs although it
  * was removed from the Compose file.
  */
-import type { EntryPoint } from "./plan.ts";
+import { type EntryPoint, isOnNode } from "./plan.ts";
 import { dataOf, type Project, type Service, sharedKey } from "./project.ts";
 
 export interface Version {
@@ -17,11 +17,6 @@ interface ServiceVersion extends Version {
   mayRun: boolean;
 }
 
-/**
- * Whether the deploy runs on the node. Only then does a bind mount use the directory itself, rather than a copy or a
- * PersistentVolumeClaim.
- */
-const isOnNode = (entry: EntryPoint) => entry === "up" || entry === "apply";
 const isApply = (entry: EntryPoint) => entry.endsWith("apply");
 
 export class History {

@@ -4,7 +4,16 @@
  */
 import type { Container, DeployCluster } from "./cluster.ts";
 import { replicasOf } from "./markers.ts";
-import { environmentOf, hostName, imageName, type Project, portCount, type Service, type Site } from "./project.ts";
+import {
+  buildIdOf,
+  environmentOf,
+  hostName,
+  imageName,
+  type Project,
+  portCount,
+  type Service,
+  type Site,
+} from "./project.ts";
 
 /** The service behind each endpoint. Keys look like "port 1", "loopback port 1" and "route site0". */
 export type PublishedEndpoints = ReadonlyMap<string, string>;
@@ -58,7 +67,8 @@ export function findContainerMismatch(
     if (replicas.length !== service.replicas) return `${name} has ${replicas.length} of ${service.replicas} containers`;
     const expectedEnvironment = environmentOf(project, site, service);
     for (const { image, environment } of replicas) {
-      if (image !== imageName(service.image)) return `${name} runs ${image}`;
+      if (environment.BUILD !== buildIdOf(service)) return `${name} runs the build ${environment.BUILD}`;
+      if (!service.build && image !== imageName(service.image)) return `${name} runs ${image}`;
       const variable = ["LEVEL", "PASSWORD", "RELEASE"].find((key) => environment[key] !== expectedEnvironment[key]);
       if (variable !== undefined) return `${name} has ${variable}=${environment[variable]}`;
     }

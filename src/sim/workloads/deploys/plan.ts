@@ -5,7 +5,15 @@ import { type Project, sharedKey } from "./project.ts";
 
 /** The ways to deploy a project. "route" is the HTTP route that the console uses. */
 export const entryPoints = ["up", "laptop-up", "apply", "laptop-apply", "route", "git"] as const;
-export type EntryPoint = (typeof entryPoints)[number];
+/** Projects with builds use `wherry deploy` instead of `apply`. */
+const buildEntryPoints: Partial<Record<EntryPoint, EntryPoint>> = { apply: "deploy", "laptop-apply": "laptop-deploy" };
+export type EntryPoint = (typeof entryPoints)[number] | "deploy" | "laptop-deploy";
+
+/**
+ * Whether the deploy runs on the node. Only then does a bind mount use the directory itself, rather than a copy or a
+ * PersistentVolumeClaim.
+ */
+export const isOnNode = (entry: EntryPoint) => ["up", "apply", "deploy"].includes(entry);
 
 export interface Setup {
   /** The kind of storage that the service db mounts at /data. */
@@ -15,6 +23,8 @@ export interface Setup {
   /** Which service has a published port. */
   readonly port: "db" | "web" | "none";
   readonly hasRoute: boolean;
+  /** The services that the cluster builds. */
+  readonly built?: "web" | "db" | "both";
   /**
    * How a second project on the same cluster is deployed beforehand. With a "similar-" value, its name differs from the
    * main project's name only in "_" versus "-".
@@ -66,7 +76,9 @@ export interface PlanLimits {
   readonly isReal?: boolean;
 }
 
-const weights: Readonly<Record<EditName, number>> = {
+type CommonEdit = Exclude<EditName, "code" | "break-build">;
+
+const weights: Readonly<Record<CommonEdit, number>> = {
   ...{ "rename-service": 4, "add-service": 1, "remove-service": 1, image: 1, "mistype-image": 1, scale: 2 },
   ...{ "add-mount": 2, "mount-existing": 1, "mount-shared": 1, "remove-mount": 1, "replace-mount": 2 },
   ...{ "rename-volume-key": 2, "mark-external": 1, "list-image-volume": 2, "add-file": 3 },
@@ -86,7 +98,7 @@ export function drawPlan(seed: number, { deploys, isReal = false }: PlanLimits =
   };
   const isPossible = (name: string) => (name === "mount-shared" ? hasNeighbour : !(isReal && name === "slow-release"));
   // Each seed uses a subset of the edits, so that particular combinations occur often.
-  const [first = "rename-service", ...otherEdits] = (Object.keys(weights) as EditName[])
+  const [first = "rename-service", ...otherEdits] = (Object.keys(weights) as CommonEdit[])
     .filter((name) => isPossible(name) && random.chance(0.4))
     .flatMap((name) => Array<EditName>(weights[name]).fill(name));
   // The project after all edits so far, assuming that every valid edit is accepted.
@@ -130,12 +142,27 @@ export function drawPlan(seed: number, { deploys, isReal = false }: PlanLimits =
     const rollback: Rollback = { type: "rollback", ...options, choice: random.below(60) };
     operations.splice(positions[random.below(positions.length || 1)] ?? operations.length, 0, rollback);
   }
-  return { setup, operations };
+  return !isReal && seed % 2 === 0 ? withBuilds({ setup, operations }, random) : { setup, operations };
+}
+
+/** Makes the cluster build some services, and edits their source code before some deploys. */
+function withBuilds({ setup, operations }: Plan, random: SeededRandom): Plan {
+  const withCodeEdit = (operation: Operation): Operation[] => {
+    if (operation.type !== "deploy") return [operation];
+    const deploy = { ...operation, entry: buildEntryPoints[operation.entry] ?? operation.entry };
+    if (random.chance(0.4)) return [deploy];
+    const change = random.chance(0.3) ? "break-build" : "code";
+    return [{ type: "edit", change, service: 0, choice: random.below(60) }, deploy];
+  };
+  return {
+    setup: { ...setup, built: random.pick(["web", "db", "both"]) },
+    operations: operations.flatMap(withCodeEdit),
+  };
 }
 
 const emptyProject = (): Project => ({ services: [], volumes: {}, directories: {}, password: "secret", serial: 0 });
 
-export function firstProject({ storage, hasImageVolume, port, hasRoute }: Setup): Project {
+export function firstProject({ storage, hasImageVolume, port, hasRoute, built }: Setup): Project {
   const project = emptyProject();
   const [db, web] = [newService(0, "db"), newService(1, "web")];
   db.usesPassword = true;
@@ -143,6 +170,8 @@ export function firstProject({ storage, hasImageVolume, port, hasRoute }: Setup)
   if (hasImageVolume) db.image = "store:1";
   if (port !== "none") ({ db, web })[port].ports.push({ number: 0, isLoopback: false });
   if (hasRoute) web.route = { host: "site1", hasLogin: false };
+  for (const service of [db, web])
+    if (built === "both" || built === service.name) service.build = { code: 0, isBroken: false };
   return { ...project, services: [db, web] };
 }
 

@@ -21,6 +21,8 @@ export interface Service {
   readonly role: number;
   name: string;
   image: Image;
+  /** Set if the cluster builds the service from `image`. `code` is the version of its source code. */
+  build?: { readonly code: number; readonly isBroken: boolean } | undefined;
   replicas: number;
   /** The mounts, by their path in the container. */
   mounts: Record<string, MountSource>;
@@ -98,6 +100,23 @@ export function environmentOf(project: Project, site: Site, service: Service): R
   };
 }
 
+const buildDirectory = ({ role }: Service) => `source${role}`;
+
+/** The variable BUILD, which identifies a built image. Undefined if the service is not built. */
+export const buildIdOf = ({ build, image }: Service) => build && `${build.code}-from-${image}`;
+
+export const failsToBuild = ({ build, image }: Service): boolean =>
+  build !== undefined && (build.isBroken || image === "missing:1");
+
+function dockerfileOf(service: Service): string {
+  return [
+    `FROM ${imageName(service.image)}`,
+    `ENV BUILD=${buildIdOf(service)}`,
+    ...(service.image.startsWith("store") ? [`VOLUME ${imageVolumePath}`] : []),
+    ...(service.build?.isBroken ? ["RUN exit 1"] : []),
+  ].join("\n");
+}
+
 function serviceFields(project: Project, site: Site, service: Service): object {
   const { name, image, replicas, mounts, ports, route, usesPassword } = service;
   const mountText = ([path, source]: [string, MountSource]) => {
@@ -111,7 +130,7 @@ function serviceFields(project: Project, site: Site, service: Service): object {
   };
   const dependsOn = { [migrationService + site.suffix]: { condition: "service_completed_successfully" } };
   return {
-    image: imageName(image),
+    ...(service.build ? { build: buildDirectory(service) } : { image: imageName(image) }),
     environment: { ...environmentOf(project, site, service), ...(usesPassword ? { PASSWORD: `\${PASSWORD}` } : {}) },
     ...(Object.keys(mounts).length > 0 ? { volumes: Object.entries(mounts).map(mountText) } : {}),
     ...(ports.length > 0 ? { ports: ports.map(portText) } : {}),
@@ -154,6 +173,8 @@ export function composeFile(project: Project, site: Site): string {
 /** Returns the project's files by path, except for .env. */
 export function filesOf(project: Project, site: Site): Record<string, string> {
   const files: Record<string, string> = { "compose.yaml": composeFile(project, site) };
+  for (const service of project.services)
+    if (service.build) files[`${buildDirectory(service)}/Dockerfile`] = dockerfileOf(service);
   for (const [directory, size] of Object.entries(project.directories)) {
     files[`${directory}/${readme}`] = readme;
     if (size === "large") files[`${directory}/picture`] = "x".repeat(200_000);

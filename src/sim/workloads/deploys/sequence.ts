@@ -5,6 +5,7 @@
  * A hazard is a risk that Wherry asks the user to confirm. A source is a Git repository that the server deploys from.
  * The neighbour is another project on the cluster, which must not be affected.
  */
+import { appliedReleases } from "../../../additions/deploy/releases/release.ts";
 import { describeFields, type SequenceResult } from "../sequences.ts";
 import type { DeployCluster, Reference } from "./cluster.ts";
 import { Comparison } from "./comparison.ts";
@@ -16,13 +17,14 @@ import { findUnlistedEndpoint, idsOf } from "./observations.ts";
 import {
   type Deploy,
   firstProject,
+  isOnNode,
   neighbourProject,
   type Operation,
   type Plan,
   type Removal,
   type Rollback,
 } from "./plan.ts";
-import { composeFile, dataOf, type Project, type Site, sharedKey } from "./project.ts";
+import { composeFile, dataOf, failsToBuild, type Project, type Site, sharedKey } from "./project.ts";
 import { type Attempt, type Outcome, User } from "./user.ts";
 
 export async function runSequence(
@@ -47,6 +49,16 @@ export async function runSequence(
 
 /** The maximum number of confirmations for one command. Confirming one hazard may reveal another. */
 const maxConfirmations = 3;
+
+/** Names the services whose source code is the same. Empty if the projects differ in more than their source code. */
+function unchangedServices(before: Project, after: Project): string[] {
+  const withoutCode = (project: Project) =>
+    JSON.stringify(project, (key, value) => (key === "code" || key === "serial" ? undefined : value));
+  if (withoutCode(before) !== withoutCode(after)) return [];
+  return after.services.flatMap(({ name, build }, index) =>
+    build?.code === before.services[index]?.build?.code ? name : [],
+  );
+}
 
 class Sequence {
   readonly #model: Model;
@@ -145,7 +157,7 @@ class Sequence {
   /** A rollback must behave like a deploy of the earlier files. */
   async #rollBack({ choice, ...options }: Rollback): Promise<void> {
     const model = this.#model;
-    const earlierReleases = (await model.user.releases())
+    const earlierReleases = appliedReleases(await model.user.releases())
       .slice(1)
       .filter(({ number, outcome }) => outcome === "deployed" && this.#releases?.has(number));
     const number = earlierReleases[choice % earlierReleases.length]?.number ?? 0;
@@ -156,12 +168,15 @@ class Sequence {
     await model.user.removeSource();
     model.project = { ...version.project, serial: model.project.serial };
     const entry = version.entry === "git" ? "route" : version.entry;
+    const buildCount = model.cluster.simulated?.buildCount();
     await this.#deploy({ ...options, type: "deploy", entry }, number);
+    if (model.cluster.simulated?.buildCount() !== buildCount)
+      model.violations.report("rollback-builds", `the rollback to release ${number} has started a build`);
   }
 
   async #noteRelease(version: Version): Promise<void> {
     if (this.#releases === undefined) return;
-    const [newest] = await this.#model.user.releases();
+    const [newest] = appliedReleases(await this.#model.user.releases());
     if (newest === undefined) return;
     if (newest.outcome !== "deployed")
       this.#model.violations.report("command-fails", `the deploy succeeded, but its release is ${newest.outcome}`);
@@ -208,13 +223,12 @@ class Sequence {
       await this.#checkRunning(project, ["up", "-d", ...(outcome.prunes ? ["--remove-orphans"] : [])]);
       model.running = version;
       await this.#noteRelease(version);
-      const isUnchanged = running?.entry === entry && JSON.stringify(running.project) === JSON.stringify(project);
+      const unchanged = running?.entry === entry ? unchangedServices(running.project, project) : [];
       const remainingIds = idsOf(await model.containers()).split(" ");
-      const isListed = (name = "") => project.services.some((service) => service.name === name);
       const replaced = before.filter(
-        (container) => isListed(container.environment.SERVICE) && !remainingIds.includes(idsOf([container])),
+        (one) => unchanged.includes(one.environment.SERVICE ?? "") && !remainingIds.includes(idsOf([one])),
       );
-      if (isUnchanged && replaced.length > 0) violations.report("needless-restart", idsOf(replaced));
+      if (replaced.length > 0) violations.report("needless-restart", idsOf(replaced));
       return;
     }
     // After an interrupted deploy, which may be partly applied, the user keeps the edited files unless they cannot
@@ -223,6 +237,8 @@ class Sequence {
     if (keepsEdits) model.accepted = project;
     model.project = { ...model.accepted, serial: project.serial };
     if (outcome.status === "killed") return;
+    if (defects.join() === "build" && risks.length === 0 && !outcome.wasKilled)
+      await this.#checkFailedBuild(running && idsOf(before));
     if (risks.length + defects.length === 0) violations.report("safe-edit-rejected", outcome.output);
     else if (risks.length === 0 && !wasStoppedByHazard && running !== undefined)
       await this.#checkFailure(project, running.project);
@@ -238,10 +254,22 @@ class Sequence {
       ({ firstKey, isExternal }) => isExternal && !markers.has(`volume:${firstKey}`),
     );
     return [
-      ...(project.services.some(({ image }) => image === "missing:1") ? ["image"] : []),
+      ...(project.services.some(failsToBuild) ? ["build"] : []),
+      ...(project.services.some(({ image, build }) => !build && image === "missing:1") ? ["image"] : []),
       ...(isExternalVolumeMissing ? ["external volume"] : []),
       ...(project.migration && project.migration.outcome !== "succeeds" ? [project.migration.outcome] : []),
     ];
+  }
+
+  /** `idsBefore` is undefined if containers were still starting or stopping before the deploy. */
+  async #checkFailedBuild(idsBefore: string | undefined): Promise<void> {
+    const model = this.#model;
+    const ids = idsOf(await model.containers());
+    if (idsBefore !== undefined && ids !== idsBefore)
+      model.violations.report("changed-by-failed-build", `the containers were [${idsBefore}], and are [${ids}]`);
+    const [newest] = await model.user.releases();
+    if (!newest?.isFailedBuild)
+      model.violations.report("failed-build-unlisted", `the newest release is ${newest?.outcome ?? "missing"}`);
   }
 
   async #checkFailure(project: Project, previous: Project): Promise<void> {
@@ -285,9 +313,9 @@ class Sequence {
       Object.values(project.volumes).some((volume) => volume.isExternal && data === `volume:${volume.firstKey}`);
     // A bind mount survives `--volumes` only if it was always deployed on the node. From another host it becomes a
     // volume.
-    const isOnNode = model.history.attempts.every(({ entry }) => entry === "up" || entry === "apply");
+    const wasOnNode = model.history.attempts.every(({ entry }) => isOnNode(entry));
     const survivesRemoval = (data: string) =>
-      isExternal(data) || data === `volume:${sharedKey}` || (isOnNode && data.startsWith("bind"));
+      isExternal(data) || data === `volume:${sharedKey}` || (wasOnNode && data.startsWith("bind"));
     const isGone = (data: string, isListed: boolean) =>
       operation.volumes ? !survivesRemoval(data) : data.startsWith("anonymous") && isListed;
     const outcome = await this.#attempt(operation, async (attempt) => {

@@ -29,6 +29,8 @@ export class SimCluster implements DeployCluster {
   readonly settleMs = 20_000;
   readonly simulated = this;
   readonly node: SimulatedNode;
+  /** How far the clock of a command is ahead of the server's. */
+  clientClockOffsetMs = 0;
   readonly #sim: Simulation;
   readonly #laptop = new SimPodFiles();
   readonly git: SimGit;
@@ -60,6 +62,14 @@ export class SimCluster implements DeployCluster {
     return this.start();
   }
 
+  get clock() {
+    return this.#sim.clock;
+  }
+
+  buildCount(): number {
+    return this.node.builder.builds.length;
+  }
+
   nowMs(): number {
     return this.#sim.clock.now();
   }
@@ -77,7 +87,11 @@ export class SimCluster implements DeployCluster {
   }
 
   wherry(checkout: Checkout, argv: readonly string[], killAfterMs: number): Promise<CommandResult> {
-    return runWherry(this.#sim, this.node, argv, { directory: this.#directoryOf(checkout), killAfterMs });
+    return runWherry(this.#sim, this.node, argv, {
+      directory: this.#directoryOf(checkout),
+      killAfterMs,
+      clockOffsetMs: this.clientClockOffsetMs,
+    });
   }
 
   async post(path: string, body: object): Promise<string> {

@@ -6,7 +6,7 @@ import { z } from "zod";
 import { parseReleases, type Release } from "../../../additions/deploy/releases/release.ts";
 import { deployPath } from "../../../additions/deploy/route/protocol.ts";
 import type { Checkout, DeployCluster } from "./cluster.ts";
-import type { EntryPoint, Removal } from "./plan.ts";
+import { type EntryPoint, isOnNode, type Removal } from "./plan.ts";
 import { filesOf, type Project, type Site, workingFilesOf } from "./project.ts";
 import type { Violations } from "./violations.ts";
 
@@ -71,11 +71,15 @@ export class User {
   }
 
   async deploy(project: Project, entry: EntryPoint, prunes: boolean, attempt: Attempt): Promise<Outcome> {
-    this.#host = entry === "up" || entry === "apply" ? "node" : "laptop";
+    this.#host = isOnNode(entry) ? "node" : "laptop";
     if (entry === "route") return this.#deployViaRoute(project, prunes, attempt);
     if (entry === "git") return { ...(await this.#deployViaGit(project, prunes, attempt)), prunes };
     if (entry.endsWith("apply")) return this.run(project, ["apply", "-f", "compose.yaml"], attempt);
-    const argv = ["compose", "up", "-d", ...(prunes ? ["--remove-orphans"] : [])];
+    const up = ["compose", "up", "-d", ...(project.services.some(({ build }) => build) ? ["--build"] : [])];
+    const argv = [
+      ...(entry.endsWith("deploy") ? ["deploy", "--name", this.#site.project] : up),
+      ...(prunes ? ["--remove-orphans"] : []),
+    ];
     return { ...(await this.run(project, argv, attempt)), prunes };
   }
 

@@ -1,7 +1,7 @@
 /** Tests the rollbacks of the deploy route, which the console uses. */
 import { expect } from "bun:test";
-import { deployPath, type RollbackPreview } from "../../additions/deploy/route/protocol.ts";
-import { composeFile, type Shop, scenario, service } from "./shop.test_support.ts";
+import { deployPath, type RollbackPreview } from "../../../additions/deploy/route/protocol.ts";
+import { composeFile, type Shop, scenario, service } from "../shop.test_support.ts";
 
 const id = { type: "compose", namespace: "shop", name: "shop" };
 const files = (level: string, more: object = {}) =>

@@ -1,8 +1,8 @@
 /** Tests releases and manual rollbacks. */
 import { expect } from "bun:test";
 import { gzipSync } from "node:zlib";
-import { deployPath } from "../../additions/deploy/route/protocol.ts";
-import { checkout, composeFile, configMap, image, type Shop, scenario, service } from "./shop.test_support.ts";
+import { deployPath } from "../../../additions/deploy/route/protocol.ts";
+import { checkout, composeFile, configMap, image, type Shop, scenario, service } from "../shop.test_support.ts";
 
 const withLevel = (name: string, level: string, more: object = {}) =>
   service(name, { environment: { PROJECT: "shop", SERVICE: name, LEVEL: level }, ...more });

@@ -1,7 +1,7 @@
 /** Tests how the deploy route, which the console uses, builds uploaded files. */
 import { expect } from "bun:test";
-import { type DeployRequest, deployPath, type PreviewResponse } from "../../additions/deploy/route/protocol.ts";
-import { type Shop, scenario } from "./shop.test_support.ts";
+import { type DeployRequest, deployPath, type PreviewResponse } from "../../../additions/deploy/route/protocol.ts";
+import { type Shop, scenario } from "../shop.test_support.ts";
 
 const app = (step: string, level = "1"): DeployRequest => ({
   name: "shop",

@@ -1,6 +1,6 @@
 import { expect } from "bun:test";
-import { backupDirectory } from "../devices/host_disk.ts";
-import { checkout, composeFile, type Shop, scenario, service } from "./shop.test_support.ts";
+import { backupDirectory } from "../../devices/host_disk.ts";
+import { checkout, composeFile, type Shop, scenario, service } from "../shop.test_support.ts";
 
 async function build(shop: Shop, step: string, page = "one") {
   const Dockerfile = `FROM scratch\n${step}\nCOPY page /\nENV PROJECT=shop SERVICE=web LEVEL=built`;

@@ -1,10 +1,10 @@
 /** Tests the automatic rollback of a source's commit, and how its stateless services are replaced. */
 
 import { expect } from "bun:test";
-import { sourceFindings } from "../../additions/diagnosis/findings/source_findings.ts";
-import { secretOfSource } from "../../additions/wherry_api/deploy/source_secret.ts";
-import { imageName } from "../workloads/deploys/project.ts";
-import { composeFile, image, type Shop, scenario, service } from "./shop.test_support.ts";
+import { sourceFindings } from "../../../additions/diagnosis/findings/source_findings.ts";
+import { secretOfSource } from "../../../additions/wherry_api/deploy/source_secret.ts";
+import { imageName } from "../../workloads/deploys/project.ts";
+import { composeFile, image, type Shop, scenario, service } from "../shop.test_support.ts";
 
 const crash = { command: "sim print cannot-connect print $PASSWORD exit 1" };
 const withLevel = (name: string, level: string, more: object = {}) =>
