@@ -20,7 +20,8 @@ import type { StoredSource } from "./stored_source.ts";
 
 /**
  * Returns the trial for a commit that is about to be applied, or undefined if no workload changes. If the previous
- * commit is not running successfully, its trial continues, so that the fallback is still a release that worked.
+ * commit is not running successfully, its trial continues, so that the fallback is still a release that worked. An
+ * open trial also continues if no workload changes, because its pods can still fail.
  */
 export async function nextTrial(
   attempt: Attempt,
@@ -32,13 +33,14 @@ export async function nextTrial(
   const { trial, rollouts, unfinished, applied, deployment } = status;
   const releases = await visibleReleases(attempt, id);
   const isUnsettled = (rollouts ?? unfinished ?? applied?.error) !== undefined;
-  if (trial !== undefined && isUnsettled && equalJson(deployment, id) && releases[0]?.source === name) {
+  const workloads = watchedWorkloads([], changes);
+  const continuesTrial = isUnsettled || workloads.length === 0;
+  if (trial !== undefined && continuesTrial && equalJson(deployment, id) && releases[0]?.source === name) {
     // Check for a migration now, because the check inspects the pods that the new commit is about to replace.
     const migration = await findMigration(attempt, id, trial, releases);
     const { startedAt, fallback } = trial;
     return { startedAt, fallback, migration, workloads: watchedWorkloads(trial.workloads, changes) };
   }
-  const workloads = watchedWorkloads([], changes);
   // Do not fall back past a failed release or an unrecorded apply, because either may have migrated data.
   const isRecorded = applied === undefined || applied.hasRelease === true;
   const fallback = isRecorded && releases[0]?.outcome === "deployed" ? releases[0] : undefined;

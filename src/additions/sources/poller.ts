@@ -22,6 +22,8 @@ interface Loop {
 const storeRetryDelayMs = 5000;
 /** The maximum interval between workload health checks, regardless of the repository's poll interval. */
 const workloadCheckIntervalMs = 60_000;
+/** The interval during a trial. A container that restarts at once counts as failing for only ten seconds. */
+const trialCheckIntervalMs = 5000;
 
 export class Poller {
   readonly #context: SyncContext;
@@ -140,7 +142,8 @@ export class Poller {
       else if (isDue)
         nextPollMs = clock.monotonicMs() + Math.min(source.definition.spec.intervalSeconds * 1000, sync.untilRetryMs);
       progressChecks = sync.isProgressing ? progressChecks + 1 : 0;
-      const waitMs = progressChecks === 0 ? workloadCheckIntervalMs : Math.min(progressChecks * 200, 5000);
+      const intervalMs = sync.hasOpenTrial ? trialCheckIntervalMs : workloadCheckIntervalMs;
+      const waitMs = progressChecks === 0 ? intervalMs : Math.min(progressChecks * 200, 5000);
       const untilPollMs = nextPollMs - clock.monotonicMs();
       await sync.trigger.sleep(clock, Math.max(0, Math.min(waitMs, untilPollMs)), seenCount, signal);
       // Make the poll due now, because a timer may fire slightly early.

@@ -279,6 +279,8 @@ export const SourceStatus = z.object({
   rollouts: z.array(Rollout).optional(),
   awaitedJobs: z.array(AwaitedJob).optional(),
   drift: z.array(Drift).default([]),
+  /** True if the last check could not compare the cluster with the applied commit. */
+  isDriftUnknown: z.boolean().optional(),
   /** Objects that are no longer in the repository, but still exist. */
   removed: z.array(SourceObject).default([]),
   /** The objects of the applied commit, and the removed ones. `uid` is set if this source created the object. */

@@ -59,6 +59,12 @@ export class SourceSync {
     return this.#state.status.rollouts?.some(({ isFailing }) => !isFailing) === true;
   }
 
+  /** Whether the applied commit's trial awaits its verdict. */
+  get hasOpenTrial(): boolean {
+    const { trial, unfinished } = this.#state.status;
+    return trial !== undefined && !trial.hasPassed && (trial.failure ?? unfinished) === undefined;
+  }
+
   /**
    * Polls the repository and applies a new commit, if any. Failures go into the status; this throws only if the status
    * cannot be stored or `signal` is aborted.
@@ -85,10 +91,13 @@ export class SourceSync {
     if (this.#hasPollFailed) return;
     const attempt = createAttempt(this.#state.context, source.definition, signal);
     await this.#run(source, signal, async () => {
-      const wasProgressing = this.isProgressing;
+      const [wasProgressing, wasSettled] = [this.isProgressing, this.#isSettled];
       const workloads = await checkWorkloads(this.#state, attempt);
       await checkTrial(this.#state, source, attempt, workloads);
-      if (wasProgressing && !this.isProgressing) await measureDrift(this.#state, source, attempt, workloads);
+      // The workloads may have settled only because a user has stopped or reverted them.
+      const hasSettled = this.#isSettled && (!wasSettled || this.#state.status.isDriftUnknown);
+      if (hasSettled || (wasProgressing && !this.isProgressing))
+        await measureDrift(this.#state, source, attempt, workloads);
     });
   }
 
@@ -102,6 +111,10 @@ export class SourceSync {
     if (!this.#isFromEarlierRelease) return;
     await authorizeSource(this.#state.context, source);
     await this.#adoptEarlierObjects(source, createAttempt(this.#state.context, source.definition, signal));
+  }
+
+  get #isSettled(): boolean {
+    return (this.#state.status.trial ?? this.#state.status.rollouts) === undefined;
   }
 
   get #isFromEarlierRelease(): boolean {
@@ -137,7 +150,7 @@ export class SourceSync {
     } catch (cause) {
       error = failureOf(cause, definition);
       const failures = vanishedFailures(this.#state.status.rollouts, []);
-      this.#state.update({ rollouts: failures.length === 0 ? undefined : failures });
+      this.#state.update({ rollouts: failures.length === 0 ? undefined : failures, isDriftUnknown: true });
     }
     signal.throwIfAborted();
     error = this.#state.failure ?? error ?? degradedFailure(this.#state, source);

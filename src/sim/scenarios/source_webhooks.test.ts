@@ -36,7 +36,7 @@ async function deliver(shop: Shop, { path, secret }: WebhookSetup, after: string
 }
 
 /** Enables commit statuses, and returns the fake provider. `states` lists the states that each commit has had. */
-async function connectProvider(shop: Shop) {
+async function connectProvider(shop: Shop, type = "forgejo") {
   const received: { url: string; body: string }[] = [];
   const states = () =>
     [...Map.groupBy(received, ({ url }) => url).values()].map((all) =>
@@ -46,11 +46,11 @@ async function connectProvider(shop: Shop) {
   shop.cluster.node.internet = {
     fetch: async (url, init) => {
       if (provider.status === 201) received.push({ url, body: String(init?.body) });
-      return new Response("private-text", { status: provider.status });
+      return Response.json({ message: "private-text", pipeline_id: 7 }, { status: provider.status });
     },
   };
   await shop.cluster.checkOut(checkout, { token: "\ufeffprivate-token\r\n" });
-  await shop.must("source commit-status shop --token-file token --provider forgejo");
+  await shop.must(`source commit-status shop --token-file token --provider ${type}`);
   return provider;
 }
 
@@ -188,4 +188,72 @@ scenario("a delivery cancels an older build, and does not repeat a failed one", 
   await shop.must("source resume shop");
   await cluster.sleep(150_000);
   expect(provider.states()).toEqual(["success", "pending warning", "pending failure", "pending success"]);
+});
+
+scenario("a commit that changes no workload continues the previous commit's trial", async (shop, cluster) => {
+  const hook = await addSource(shop);
+  const provider = await connectProvider(shop);
+  const files = version("2", { command: "sim sleep 30000 exit 1" });
+  await push(shop, files);
+  await deliver(shop, hook, "a");
+  await cluster.sleep(15_000);
+  await push(shop, { ...files, "README.md": "text" });
+  await deliver(shop, hook, "b");
+  await cluster.sleep(600_000);
+  expect(provider.states()).toEqual(["success", "pending warning", "pending failure"]);
+  expect(await shop.levels()).toEqual({ web: "1" });
+});
+
+const interventions: Record<string, (shop: Shop) => Promise<unknown>> = {
+  "its rollout is undone": (shop) => shop.must("rollout undo deployment/web -n shop"),
+  "its app is stopped": (shop) => shop.must("scale deployment/web -n shop --replicas 0"),
+  "a rollback, a restart and a rejected commit": async (shop) => {
+    await shop.must("rollback shop");
+    await shop.cluster.restartServer();
+    await push(shop, { "compose.yaml": "[" });
+    await shop.run("source resume shop");
+  },
+};
+for (const [title, intervene] of Object.entries(interventions))
+  scenario(`a crashing commit stays failed after ${title}`, async (shop, cluster) => {
+    const hook = await addSource(shop);
+    await shop.must("source set shop --no-auto-rollback");
+    const provider = await connectProvider(shop);
+    await push(shop, version("2", crashing));
+    await deliver(shop, hook, "a");
+    await cluster.sleep(120_000);
+    const [failedRelease] = await shop.outcomes();
+    await intervene(shop);
+    await cluster.sleep(180_000);
+    expect(provider.states()[1]).toBe("pending failure");
+    expect(await shop.outcomes()).toContain(failedRelease ?? "");
+  });
+
+scenario("GitLab gets a commit's result in the pipeline that has its running status", async (shop, cluster) => {
+  const hook = await addSource(shop);
+  await shop.must("source set shop --ref main");
+  const provider = await connectProvider(shop, "gitlab");
+  await push(shop, version("2"));
+  await deliver(shop, hook, "a");
+  await cluster.sleep(10_000);
+  await cluster.restartServer();
+  await cluster.sleep(150_000);
+  expect(provider.received.slice(-2).map(({ body }) => JSON.parse(body))).toMatchObject([
+    { state: "running", ref: "main" },
+    { state: "success", pipeline_id: 7 },
+  ]);
+});
+
+scenario("an older commit's status is retained while the token has no access", async (shop, cluster) => {
+  const hook = await addSource(shop);
+  const provider = await connectProvider(shop);
+  for (const level of ["2", "3"]) {
+    await push(shop, version(level));
+    await deliver(shop, hook, level);
+    await cluster.sleep(10_000);
+    provider.status = 404;
+  }
+  provider.status = 201;
+  await cluster.sleep(150_000);
+  expect(provider.states()[1]).toBe("pending warning");
 });

@@ -42,6 +42,8 @@ export const CommitStatus = z.object({
   commit: z.string(),
   state: z.enum(["pending", "success", "failure", "superseded"]),
   description: z.string(),
+  /** The GitLab pipeline that has the commit's status. */
+  pipelineId: z.number().optional(),
 });
 export type CommitStatus = z.infer<typeof CommitStatus>;
 

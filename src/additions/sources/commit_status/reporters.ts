@@ -118,21 +118,27 @@ class Reporter {
   /** Returns the last error, if any. */
   async #sendUnsent(signal: AbortSignal): Promise<string | undefined> {
     const { httpClient, clock } = this.#context;
+    const { ref } = this.#source.definition.spec;
+    const notFound: StatusReports["statuses"] = [];
     let lastError: string | undefined;
     for (const status of this.#statuses.filter(({ sentAt }) => sentAt === undefined)) {
       if (signal.aborted || !this.#statuses.includes(status)) continue;
       try {
-        await sendStatus(httpClient, this.#target, status, signal);
+        const pipelineId = await sendStatus(httpClient, this.#target, { ...status, ref }, signal);
         const sent = { ...status, sentAt: rfc3339(clock.now()) };
-        this.#statuses = this.#statuses.map((one) => (one === status ? sent : one));
+        // The commit may have a newer status by now, which belongs in the same pipeline.
+        this.#statuses = this.#statuses.map((one) =>
+          one.commit === status.commit ? { ...(one === status ? sent : one), pipelineId } : one,
+        );
       } catch (error) {
         if (!(error instanceof SourceError)) throw error;
         const isCurrent = currentStatuses(this.#source, this.#statuses).some(({ commit }) => commit === status.commit);
-        // A force push may have removed an older commit from the repository.
-        if (error.reason === "NotFound" && !isCurrent) this.#statuses = this.#statuses.filter((one) => one !== status);
+        if (error.reason === "NotFound" && !isCurrent) notFound.push(status);
         else lastError = error.message;
       }
     }
+    // A force push may have removed these older commits. If another status has failed too, the token may lack access.
+    if (lastError === undefined) this.#statuses = this.#statuses.filter((one) => !notFound.includes(one));
     return lastError;
   }
 

@@ -18,7 +18,7 @@ async function send(sourceUrl: string, settings: Settings, status = 201, body = 
   await sendStatus(
     { fetch },
     target,
-    { commit: "abc", state: "pending", description: "" },
+    { commit: "abc", state: "pending", description: "", ref: "" },
     new AbortController().signal,
   );
   return requests;

@@ -1,4 +1,5 @@
 /** Sends one commit status to the API of GitHub, GitLab, Gitea or Forgejo. */
+import { z } from "zod";
 import type { HttpClient } from "../../../env/http.ts";
 import { OutboundError } from "../../../env/outbound.ts";
 import { isForbiddenAddress } from "../git/repository_url.ts";
@@ -17,20 +18,35 @@ const permissions = {
   gitea: 'the scope "write:repository"',
 } as const;
 
-/** Throws SourceError unless the provider has accepted the status. The error contains no text from the provider. */
+const GitLabResponse = z.object({ pipeline_id: z.number() });
+
+/**
+ * Without these fields, GitLab uses the commit's newest pipeline on any branch. A status in an older pipeline would
+ * then stay "running".
+ */
+function pipelineSelector(pipelineId: number | undefined, ref: string) {
+  if (pipelineId !== undefined) return { pipeline_id: pipelineId };
+  return ref === "" || ref === "HEAD" ? {} : { ref: ref.replace(/^refs\/(heads|tags)\//, "") };
+}
+
+/**
+ * Throws SourceError unless the provider has accepted the status. The error contains no text from the provider. `ref`
+ * is the source's branch or tag. Returns the ID of the status's pipeline if the provider is GitLab.
+ */
 export async function sendStatus(
   http: HttpClient,
   target: StatusTarget,
-  { commit, state, description }: CommitStatus,
+  { commit, state, description, pipelineId, ref }: CommitStatus & { readonly ref: string },
   signal: AbortSignal,
-): Promise<void> {
+): Promise<number | undefined> {
   const { provider, apiUrl, repository, token, context, ca } = target;
   const project = provider === "gitlab" ? `projects/${encodeURIComponent(repository)}` : `repos/${repository}`;
+  const selector = provider === "gitlab" ? pipelineSelector(pipelineId, ref) : {};
   const response = await http
     .fetch(`${apiUrl}/${project}/statuses/${encodeURIComponent(commit)}`, {
       method: "POST",
       headers: { authorization: `Bearer ${token}`, "content-type": "application/json", accept: "application/json" },
-      body: JSON.stringify({ state: stateNames[provider][state], context, description }),
+      body: JSON.stringify({ state: stateNames[provider][state], context, description, ...selector }),
       ...(ca === undefined ? {} : { tls: { caPem: ca } }),
       isOutside: true,
       isForbiddenAddress,
@@ -42,10 +58,14 @@ export async function sendStatus(
       throw new SourceError("Unreachable", `cannot reach ${apiUrl}: ${connectionProblem(error)}`);
     });
   // Every provider responds with 201. A 200 would come from something else, such as a sign-in page.
-  if (response.status === 201) return;
+  if (response.status === 201)
+    return GitLabResponse.safeParse(await response.json().catch(() => undefined)).data?.pipeline_id;
   // GitLab rejects "running" for a status that is already running.
   if (provider === "gitlab" && response.status === 400 && (await response.text()).includes("via :run from :running"))
-    return;
+    return pipelineId;
+  // The pipeline may have been deleted.
+  if (response.status === 404 && pipelineId !== undefined)
+    return sendStatus(http, target, { commit, state, description, ref }, signal);
   throw rejection(target, response.status);
 }
 

@@ -2,6 +2,7 @@
  * Derives commit statuses from a source's state. Does no I/O. Descriptions are fixed texts, because everyone who can
  * read the repository can read them.
  */
+import { matchesAppliedCommit } from "../commit_match.ts";
 import type { Failure } from "../source.ts";
 import type { StoredSource } from "../stored_source.ts";
 import type { CommitStatus, StatusReports } from "./commit_status.ts";
@@ -30,7 +31,7 @@ function outcomeOfFailure({ reason }: Failure): Outcome {
 
 /** The status of the commit that was applied last. Undefined if another commit has begun to replace it. */
 function appliedStatus({ status, pausedBy }: SourceState, before: Statuses): CommitStatus | undefined {
-  const { applied, error, trial, rollouts = [], drift } = status;
+  const { applied, error, trial, rollouts = [], isDriftUnknown } = status;
   if (applied === undefined || applied.revision === "") return undefined;
   const commit = applied.commit.id;
   if (applied.error !== undefined) return { commit, ...outcomeOfFailure(applied.error) };
@@ -38,13 +39,18 @@ function appliedStatus({ status, pausedBy }: SourceState, before: Statuses): Com
   // A status describes the deployment. A later outage, such as a failed node, does not change it.
   if (previous?.state === "success" && trial === undefined) return previous;
   if (error?.commit?.id === commit) return { commit, ...outcomeOfFailure(error) };
-  if (rollouts.some(({ isFailing }) => isFailing))
+  if (trial?.failure !== undefined || rollouts.some(({ isFailing }) => isFailing))
     return { commit, ...outcomeOfFailure({ reason: "Degraded", message: "" }) };
   if (pausedBy !== undefined) return { commit, ...paused };
   // After an error that concerns no commit, the workloads may not have been checked.
   if (error !== undefined && error.commit === undefined) return previous ?? { commit, ...pending("Deploying") };
-  if (drift.some(({ override, isMissing }) => isMissing || override !== undefined))
-    return { commit, ...pending("The app is stopped or overridden in the cluster") };
+  if (!matchesAppliedCommit(status)) {
+    if (previous?.state === "failure") return previous;
+    return {
+      commit,
+      ...pending(isDriftUnknown ? "The app cannot be checked" : "The app is stopped or changed in the cluster"),
+    };
+  }
   if (trial !== undefined || rollouts.length > 0) return { commit, ...pending("Deploying") };
   return { commit, state: "success", description: "Deployed and running" };
 }
@@ -64,6 +70,12 @@ export function currentStatuses(source: SourceState, before: Statuses): CommitSt
   return [applied?.commit === newest?.commit ? undefined : applied, newest].filter((one) => one !== undefined);
 }
 
+/** Assigns a new status to the GitLab pipeline of its commit's previous status. */
+export const withPipeline = (status: CommitStatus, before: Statuses): CommitStatus => ({
+  ...status,
+  pipelineId: before.find(({ commit }) => commit === status.commit)?.pipelineId,
+});
+
 /** Returns the list with each changed status moved to its end. A status without `sentAt` still has to be sent. */
 export function planStatuses(source: SourceState, before: Statuses): Statuses {
   const current = currentStatuses(source, before);
@@ -76,6 +88,9 @@ export function planStatuses(source: SourceState, before: Statuses): Statuses {
   const changed = [...abandoned.map(({ commit }) => ({ commit, ...superseded })), ...current].filter(
     ({ commit, description }) => !before.some((one) => one.commit === commit && one.description === description),
   );
-  const all = [...before.filter(({ commit }) => !changed.some((one) => one.commit === commit)), ...changed];
+  const all = [
+    ...before.filter(({ commit }) => !changed.some((one) => one.commit === commit)),
+    ...changed.map((status) => withPipeline(status, before)),
+  ];
   return all.filter((one, index) => isCurrent(one) || index >= all.length - maxStatuses);
 }

@@ -8,7 +8,7 @@ import { encodeValue, type StoredSource } from "../stored_source.ts";
 import { updateSource } from "../update_source.ts";
 import type { CommitStatusRequest, StatusTarget } from "./commit_status.ts";
 import { sendStatus } from "./send_status.ts";
-import { currentStatuses } from "./status_plan.ts";
+import { currentStatuses, withPipeline } from "./status_plan.ts";
 import { locateApi } from "./status_target.ts";
 
 /** Sends the newest commit's status to check the token, and stores nothing if that fails. */
@@ -34,10 +34,11 @@ export async function enableCommitStatus(
   let statuses = (continues ? source.statusReports?.statuses : undefined) ?? [];
   const newest = currentStatuses(source, statuses).at(-1);
   if (newest !== undefined) {
-    await sendStatus(httpClient, target, newest, signal);
+    const status = { ...withPipeline(newest, statuses), ref: spec.ref };
+    const pipelineId = await sendStatus(httpClient, target, status, signal);
     statuses = [
       ...statuses.filter(({ commit }) => commit !== newest.commit),
-      { ...newest, sentAt: rfc3339(clock.now()) },
+      { ...newest, pipelineId, sentAt: rfc3339(clock.now()) },
     ];
   }
   return updateSource(client, read, ({ uid }) => {

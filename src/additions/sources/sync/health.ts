@@ -15,6 +15,7 @@ import {
 import { command } from "../../diagnosis/command_text.ts";
 import { markTrialReleases, rollBack } from "../auto_rollback.ts";
 import { requireNoProblems } from "../commit_check.ts";
+import { matchesAppliedCommit } from "../commit_match.ts";
 import { driftOf } from "../drift.ts";
 import { checkExpiringJobs } from "../expiring_jobs.ts";
 import { appliedObjects, inventoryAfterRollback } from "../inventory.ts";
@@ -78,7 +79,11 @@ export async function checkTrial(
     return rollBackTrial(state, source, attempt, trial, failure);
   if (verdict !== "passed") return;
   if (applied.error !== undefined) return state.update({ trial: { ...trial, hasPassed: true } });
-  if (failure !== undefined) await markTrialReleases(attempt, { name, status: state.status }, "deployed");
+  if (failure !== undefined) {
+    await measureDrift(state, source, attempt, workloads);
+    if (matchesAppliedCommit(state.status))
+      await markTrialReleases(attempt, { name, status: state.status }, "deployed");
+  }
   state.update({ trial: undefined });
 }
 
@@ -157,7 +162,7 @@ export async function measureDrift(
   attempt: Attempt,
   workloads: readonly LiveWorkload[],
 ): Promise<void> {
-  if (state.appliedCommit === undefined) return state.update({ drift: [] });
+  if (state.appliedCommit === undefined) return state.update({ drift: [], isDriftUnknown: true });
   const { bundle } = state.appliedCommit;
   const options = state.previewOptions(source);
   let previewResult = await preview(attempt, bundle, options);
@@ -170,6 +175,6 @@ export async function measureDrift(
     await applyBundle(attempt, bundle, { ...options, only: () => false });
     previewResult = await preview(attempt, bundle, options);
   }
-  state.update(driftOf(source.name, bundle, previewResult.changes, workloads));
+  state.update({ ...driftOf(source.name, bundle, previewResult.changes, workloads), isDriftUnknown: undefined });
   requireNoProblems(previewResult);
 }

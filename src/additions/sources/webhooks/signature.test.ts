@@ -36,3 +36,8 @@ test("GitLab's secret token must match, and its idempotency key identifies a ret
   expect(send("secret", "1")).toBe(send("secret", "1"));
   expect(send("secret", "2")).not.toBe(send("secret", "1"));
 });
+
+test("GitLab's secret token is accepted although the webhook also has another signing token", () => {
+  const secret = `whsec_${"a".repeat(32)}`;
+  expect(verify("gitlab", { ...standardHeaders, "x-gitlab-token": secret }, secret, "{}")).toBeString();
+});

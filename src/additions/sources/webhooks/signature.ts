@@ -21,7 +21,8 @@ export function createVerifier(provider: Provider, headers: Headers, secret: str
     const signature = provider === "github" ? header("x-hub-signature-256") : `sha256=${giteaSignature}`;
     return hmacVerifier(secret, "", (digest) => equalSecrets(signature, `sha256=${digest.toString("hex")}`));
   }
-  if (headers.has("webhook-signature") && secret.startsWith("whsec_")) {
+  const hasSecretToken = equalSecrets(header("x-gitlab-token"), secret);
+  if (!hasSecretToken && headers.has("webhook-signature") && secret.startsWith("whsec_")) {
     // GitLab's "signing token" follows the Standard Webhooks specification.
     const key = Buffer.from(secret.slice("whsec_".length), "base64");
     const signatures = key.length < 16 ? [] : header("webhook-signature").split(" ", 10);
@@ -33,7 +34,7 @@ export function createVerifier(provider: Provider, headers: Headers, secret: str
   }
   // GitLab's "secret token" is sent as it is. The HMAC only serves as the fingerprint.
   const id = header("idempotency-key") || header("x-gitlab-event-uuid");
-  return hmacVerifier(secret, id, () => equalSecrets(header("x-gitlab-token"), secret));
+  return hmacVerifier(secret, id, () => hasSecretToken);
 }
 
 const fingerprintOf = (digest: Buffer) => digest.toString("base64url", 0, 9);
