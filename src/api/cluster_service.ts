@@ -10,11 +10,11 @@ export interface ClusterService {
    */
   readonly caPem: string;
   /**
-   * Adds a member to the cluster if the join token is valid. `readApplicant` reads the request body, and is called only
+   * Adds a member to the cluster if the join token is valid. `readJoiningMember` reads the request body, and is called only
    * after the token is verified. A host that rejoins starts without data and gets a new member ID. A witness (a member
    * that only votes in Raft) receives no secrets.
    */
-  admit(token: string, readApplicant: () => Promise<JoiningMember>): Promise<JoinGrant | MemberGrant>;
+  admit(token: string, readJoiningMember: () => Promise<JoiningMember>): Promise<JoinGrant | MemberGrant>;
   /** Creates a join token. */
   createToken(tokenRequest: JoinTokenRequest): Promise<GrantedToken>;
   members(): Promise<ClusterMembers>;

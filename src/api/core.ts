@@ -46,8 +46,8 @@ export interface CoreRequest extends CoreTarget {
    */
   readonly decodeProblems?: readonly string[];
   readonly patchType?: string | undefined;
-  /** Allows a very long list to be returned in pages (`CoreResponse.rest`), so that it is never fully in memory. */
-  readonly byPages?: boolean;
+  /** Allows a very long list to be returned in pages (`CoreResponse.remainingPages`), so that it is never fully in memory. */
+  readonly allowsStreaming?: boolean;
   /**
    * The Raft term of the calling controller, used as a fencing token. If set, writes are rejected unless it is the
    * current leader's term, so a former leader cannot write.
@@ -65,7 +65,7 @@ export interface CoreResponse {
   /** An object, a list or a Status; shared and frozen, with apiVersion and kind. */
   readonly object: unknown;
   /** The remaining items of the list in `object`, at the same revision. Can be iterated once. Throws StatusError. */
-  readonly rest?: AsyncIterable<readonly unknown[]>;
+  readonly remainingPages?: AsyncIterable<readonly unknown[]>;
   /** Texts for Warning headers. */
   readonly warnings: readonly string[];
 }
@@ -77,7 +77,7 @@ export interface CoreWatchRequest extends CoreTarget {
    * Called if the watcher is dropped because it stopped reading and its queue is full. The watcher then receives only
    * the events that are already queued.
    */
-  readonly dropped?: () => void;
+  readonly onDropped?: () => void;
 }
 
 export interface CoreConnectRequest extends CoreTarget {

@@ -12,7 +12,7 @@ export interface HistoryQuery {
   readonly namespace?: string | undefined;
   readonly sinceMs: number;
   /** Whether to include containers' last log lines. */
-  readonly withLines: boolean;
+  readonly includesLogLines: boolean;
   /** Whether to return only this server's history. Set if the request comes from another server. */
-  readonly isOwn: boolean;
+  readonly isLocalOnly: boolean;
 }

@@ -25,7 +25,7 @@ import type { Procedure, Procedures } from "./registry/registry.ts";
 export function reviewProcedures(tokens: BearerTokens | undefined): Procedures {
   const all: readonly [AnyKind, Procedure][] = [
     [selfSubjectReviewKind, reviewSelf],
-    [tokenReviewKind, (_registry, _subject, { body }) => reviewToken(tokens, body)],
+    [tokenReviewKind, (_registry, _scope, { body }) => reviewToken(tokens, body)],
     [subjectAccessReviewKind, reviewAccess],
     [localSubjectAccessReviewKind, reviewLocalAccess],
     [selfSubjectAccessReviewKind, reviewOwnAccess],
@@ -64,7 +64,7 @@ async function reviewToken(tokens: BearerTokens | undefined, body: unknown): Pro
   }
 }
 
-const reviewAccess: Procedure = async ({ authorizer }, _subject, { body }) => {
+const reviewAccess: Procedure = async ({ authorizer }, _scope, { body }) => {
   const { object } = checkObject(subjectAccessReviewKind, body);
   const errors = specProblems(object.spec);
   if (errors.length > 0) throw invalid(subjectAccessReviewKind, "", errors);

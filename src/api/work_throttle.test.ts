@@ -29,10 +29,10 @@ test("a user with many queued tasks does not delay users with few", async () => 
   const throttle = new WorkThrottle(clock);
   const order: string[] = [];
   for (const user of ["greedy", "greedy", "greedy", "modest", "greedy", "other"])
-    void throttle.next(user).then(() => order.push(user));
+    void throttle.acquire(user).then(() => order.push(user));
   await clock.advance(1000);
   expect(order).toEqual(["greedy", "greedy", "modest", "other", "greedy", "greedy"]);
-  void throttle.next("late").then(() => order.push("late"));
+  void throttle.acquire("late").then(() => order.push("late"));
   await clock.advance(1000);
   expect(order.at(-1)).toBe("late");
 });

@@ -8,7 +8,7 @@ export class WorkThrottle {
   readonly #clock: Clock;
   readonly #idleRatio: number;
   /** The queued tasks by user. A user who was just served moves to the end. */
-  readonly #waiting = new Map<string, (() => void)[]>();
+  readonly #queuesByUser = new Map<string, (() => void)[]>();
   #isRunning = false;
 
   /**
@@ -23,21 +23,21 @@ export class WorkThrottle {
   /**
    * Resolves when it is the caller's turn. The caller's task is the synchronous work from then until its next `await`.
    */
-  next(user: string): Promise<void> {
+  acquire(user: string): Promise<void> {
     return new Promise((begin) => {
-      const userQueue = this.#waiting.get(user);
+      const userQueue = this.#queuesByUser.get(user);
       if (userQueue) userQueue.push(begin);
-      else this.#waiting.set(user, [begin]);
+      else this.#queuesByUser.set(user, [begin]);
       if (!this.#isRunning) void this.#run();
     });
   }
 
   async #run(): Promise<void> {
     this.#isRunning = true;
-    for (let [first] = this.#waiting; first !== undefined; [first] = this.#waiting) {
+    for (let [first] = this.#queuesByUser; first !== undefined; [first] = this.#queuesByUser) {
       const [user, [begin, ...others]] = first;
-      this.#waiting.delete(user);
-      if (others.length > 0) this.#waiting.set(user, others);
+      this.#queuesByUser.delete(user);
+      if (others.length > 0) this.#queuesByUser.set(user, others);
       const startMs = this.#clock.monotonicMs();
       begin?.();
       // The timer fires only after the task's synchronous work has finished.

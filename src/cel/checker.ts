@@ -37,7 +37,7 @@ export interface Declarations {
   readonly variables: ReadonlyMap<string, Type>;
   struct?(name: string): StructType | undefined;
   /** Whether cel.bind is available. Kubernetes allows it only in device selectors. */
-  readonly bindings?: boolean;
+  readonly allowsBind?: boolean;
 }
 
 export interface Problem {
@@ -47,7 +47,7 @@ export interface Problem {
 }
 
 /** A type-checked expression, with the information that the evaluator and the cost estimator need. */
-export interface Checked {
+export interface CheckedExpression {
   readonly expr: Expr;
   readonly type: Type;
   typeOf(expr: Expr): Type;
@@ -80,7 +80,7 @@ const typeNames: ReadonlyMap<string, Type> = new Map<string, Type>([
 ]);
 
 /** Type-checks an expression. Reports all errors, not only the first. */
-export function check(expr: Expr, declarations: Declarations): Checked | readonly Problem[] {
+export function check(expr: Expr, declarations: Declarations): CheckedExpression | readonly Problem[] {
   const checker = new Checker(declarations);
   const type = checker.check(expr);
   return checker.problems.length > 0 ? checker.problems : checker.finish(expr, type);
@@ -103,11 +103,11 @@ class Checker {
     this.#declarations = declarations;
   }
 
-  finish(expr: Expr, type: Type): Checked {
+  finish(expr: Expr, type: Type): CheckedExpression {
     return {
       expr,
-      type: this.#unification.resolved(type, dyn),
-      typeOf: (part) => this.#unification.resolved(this.#types.get(part) ?? dyn, dyn),
+      type: this.#unification.resolve(type, dyn),
+      typeOf: (part) => this.#unification.resolve(this.#types.get(part) ?? dyn, dyn),
       references: this.#references,
       overloads: this.#overloads,
       structs: this.#structs,
@@ -127,7 +127,7 @@ class Checker {
 
   /** Type-checks `expr` and returns its type, with type parameters resolved as far as possible. */
   #checkAndResolve(expr: Expr): Type {
-    return this.#unification.resolved(this.check(expr));
+    return this.#unification.resolve(this.check(expr));
   }
 
   #typeOf(expr: Expr): Type {
@@ -158,7 +158,7 @@ class Checker {
       case "fold":
         return this.#fold(expr);
       case "let": {
-        if (expr.isExplicitBind && !this.#declarations.bindings) return this.#reportUndeclared(expr.at, "cel");
+        if (expr.isExplicitBind && !this.#declarations.allowsBind) return this.#reportUndeclared(expr.at, "cel");
         const value = this.check(expr.value);
         return this.#withScope(new Map([[expr.name, value]]), () => this.check(expr.body));
       }
@@ -247,19 +247,19 @@ class Checker {
     const matching: Overload[] = [];
     let result: Type | undefined;
     for (const overload of candidates) {
-      if (overload.member !== isMemberCall || overload.params.length !== types.length) continue;
-      const instance = this.#unification.instance([...overload.params, overload.result]);
-      const fits = this.#unification.try(() =>
+      if (overload.isMember !== isMemberCall || overload.params.length !== types.length) continue;
+      const instance = this.#unification.instantiate([...overload.params, overload.result]);
+      const fits = this.#unification.withRollback(() =>
         types.every((type, at) => this.#unification.assignable(type, instance[at] ?? dyn)),
       );
       if (!fits) continue;
       matching.push(overload);
-      const resultType = this.#unification.resolved(instance[types.length] ?? dyn);
+      const resultType = this.#unification.resolve(instance[types.length] ?? dyn);
       result = result === undefined || typeText(result) === typeText(resultType) ? resultType : dyn;
     }
     if (result === undefined) {
       const argumentTypes = argumentsText(
-        types.map((type) => this.#unification.resolved(type, dyn)),
+        types.map((type) => this.#unification.resolve(type, dyn)),
         isMemberCall,
       );
       return this.#reportProblem(
@@ -302,13 +302,13 @@ class Checker {
     let joined: Type | undefined;
     for (const [expr, type] of items) {
       if (joined === undefined) joined = type;
-      else if (!this.#unification.try(() => this.#unification.assignable(type, joined ?? dyn))) {
+      else if (!this.#unification.withRollback(() => this.#unification.assignable(type, joined ?? dyn))) {
         if (!this.#allowsMixedTypes)
           this.#reportProblem(expr.at, `expected type '${typeText(joined)}' but found '${typeText(type)}'`);
         return dyn;
       } else joined = moreGeneral(joined, type);
     }
-    return joined ?? this.#unification.parameter();
+    return joined ?? this.#unification.freshParameter();
   }
 
   #struct(expr: Struct): Type {
@@ -359,8 +359,8 @@ class Checker {
 
   #expect(expr: Expr, expected: Type): void {
     const type = this.check(expr);
-    if (this.#unification.try(() => this.#unification.assignable(type, expected))) return;
-    const text = (shown: Type) => typeText(this.#unification.resolved(shown, dyn));
+    if (this.#unification.withRollback(() => this.#unification.assignable(type, expected))) return;
+    const text = (shown: Type) => typeText(this.#unification.resolve(shown, dyn));
     this.#reportProblem(expr.at, `expected type '${text(expected)}' but found '${text(type)}'`);
   }
 }

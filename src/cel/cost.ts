@@ -35,8 +35,8 @@ export interface CostRule {
 }
 
 /** The upper limit of any cost or size. Sums and products are capped at this value. */
-const ceiling = 2 ** 64;
-const capped = (value: number) => Math.min(value, ceiling);
+const maxCost = 2 ** 64;
+const capped = (value: number) => Math.min(value, maxCost);
 
 export const costs = {
   name: 1,
@@ -51,10 +51,10 @@ export const costs = {
 } as const;
 
 export const exactly = (value: number): Range => ({ min: value, max: value });
-export const unknownSize: SizeEstimate = { min: 0, max: ceiling };
+export const unknownSize: SizeEstimate = { min: 0, max: maxCost };
 export const plus = (a: Range, b: Range): Range => ({ min: capped(a.min + b.min), max: capped(a.max + b.max) });
 export const union = (a: Range, b: Range): Range => ({ min: Math.min(a.min, b.min), max: Math.max(a.max, b.max) });
-/** Multiplies two values, saturating at `ceiling`. Zero times an unlimited value is zero. */
+/** Multiplies two values, saturating at `maxCost`. Zero times an unlimited value is zero. */
 const product = (a: number, b: number) => (a === 0 || b === 0 ? 0 : capped(a * b));
 export const times = (a: Range, b: Range): Range => ({ min: product(a.min, b.min), max: product(a.max, b.max) });
 /** Multiplies both bounds by `factor` and rounds them up. */
@@ -82,7 +82,7 @@ export function traversalCost(
 }
 
 /** The cost of a comparison, which traverses the shorter operand. */
-export const comparison: CostRule = {
+export const comparisonCost: CostRule = {
   estimate: (sizes) => {
     const max = Math.min(sizeAt(sizes, 0).max, sizeAt(sizes, 1).max);
     return { cost: scaled({ min: max > 0 ? 1 : 0, max }, costs.text) };
@@ -93,22 +93,22 @@ export const comparison: CostRule = {
 /**
  * The cost of `==`. It is constant for addresses, quantities and versions. Formats and URLs cost as much as strings.
  */
-export const equality: CostRule = {
+export const equalityCost: CostRule = {
   estimate: (sizes) => {
     const [{ typeName } = unknownSize, { typeName: rightTypeName, ...right } = unknownSize] = sizes;
-    if (typeName === undefined || typeName !== rightTypeName) return comparison.estimate(sizes);
+    if (typeName === undefined || typeName !== rightTypeName) return comparisonCost.estimate(sizes);
     if (typeName === "kubernetes.NamedFormat") return { cost: scaled({ min: 1, max: maxFormatLength }, costs.text) };
     if (typeName === "kubernetes.URL") return { cost: scaled({ min: 1, max: right.max }, costs.text) };
     return { cost: exactly(1) };
   },
-  actual: comparison.actual,
+  actual: comparisonCost.actual,
 };
 const maxFormatLength = 64;
 
 /**
  * The cost of matching the string in argument 0 against the pattern in argument 1. `size` estimates the result's size.
  */
-export function patternMatch(size?: (sizes: readonly SizeEstimate[]) => SizeEstimate): CostRule {
+export function patternMatchCost(size?: (sizes: readonly SizeEstimate[]) => SizeEstimate): CostRule {
   return {
     estimate: (sizes) => {
       const text = scaled(plus(sizeAt(sizes, 0), exactly(1)), costs.text);

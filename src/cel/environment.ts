@@ -52,12 +52,12 @@ export const kubernetesFunctions: Functions = functionsOf([
 
 export type Outcome =
   | { readonly value: Value; readonly cost: number }
-  /** `exceeded` means that the cost limit was reached, and no further expression should be evaluated. */
-  | { readonly error: string; readonly cost: number; readonly exceeded: boolean };
+  /** `isCostExceeded` means that the cost limit was reached, and no further expression should be evaluated. */
+  | { readonly error: string; readonly cost: number; readonly isCostExceeded: boolean };
 
 export interface RunOptions {
   /** The cost limit. Defaults to `maxCallCost`. */
-  readonly limit?: number;
+  readonly costLimit?: number;
   /** A cache of authorization decisions, shared by all expressions of one request. */
   readonly decisions?: AccessDecisionCache;
 }
@@ -67,7 +67,7 @@ export interface Program {
   readonly source: string;
   readonly type: Type;
   /** Whether the expression reads the variable. */
-  reads(variable: string): boolean;
+  readsVariable(variable: string): boolean;
   /** The estimated cost in Kubernetes' units, for inputs within `sizes`. */
   estimate(sizes: Sizes): Range;
   /**
@@ -85,7 +85,7 @@ export interface Program {
  */
 export type Compiled = { readonly program: Program } | { readonly problems: string };
 
-export interface EnvironmentOptions extends Pick<Declarations, "variables" | "struct" | "bindings"> {
+export interface EnvironmentOptions extends Pick<Declarations, "variables" | "struct" | "allowsBind"> {
   /** Libraries in addition to Kubernetes' own. */
   readonly libraries?: readonly Library[];
 }
@@ -109,22 +109,22 @@ export class Environment {
       );
       const run = (
         variables: Variables,
-        { limit = maxCallCost, decisions = new AccessDecisionCache() }: RunOptions = {},
+        { costLimit = maxCallCost, decisions = new AccessDecisionCache() }: RunOptions = {},
       ) => {
-        const evaluation = new Evaluation(variables, decisions, limit);
+        const evaluation = new Evaluation(variables, decisions, costLimit);
         try {
           const value = step(evaluation);
           const { cost } = evaluation;
-          return isError(value) ? { error: value.message, cost, exceeded: false } : { value, cost };
+          return isError(value) ? { error: value.message, cost, isCostExceeded: false } : { value, cost };
         } catch (error) {
           if (!(error instanceof CostExceeded)) throw error;
-          return { error: error.message, cost: evaluation.cost, exceeded: true };
+          return { error: error.message, cost: evaluation.cost, isCostExceeded: true };
         }
       };
       const program: Program = {
         source,
         type: checked.type,
-        reads: (variable) => usedVariables.has(variable),
+        readsVariable: (variable) => usedVariables.has(variable),
         estimate: (sizes) => estimateCost(checked, sizes),
         run,
         async runAsync(variables, options = {}) {
@@ -134,7 +134,7 @@ export class Environment {
               return run(variables, { ...options, decisions });
             } catch (error) {
               if (!(error instanceof Suspended)) throw error;
-              await error.until;
+              await error.pendingDecision;
             }
           }
         },

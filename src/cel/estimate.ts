@@ -1,4 +1,4 @@
-import type { Checked } from "./checker.ts";
+import type { CheckedExpression } from "./checker.ts";
 import { costs, exactly, plus, type Range, type SizeEstimate, times, union, unknownSize } from "./cost.ts";
 import { accumulator, type Call, type Expr, type Fold } from "./syntax.ts";
 import { optionalValue, type Type } from "./types.ts";
@@ -29,16 +29,16 @@ interface ExprEstimate {
 const zero = exactly(0);
 
 /** The minimum and maximum cost of the expression for any input within these sizes, by cel-go's rules. */
-export function estimateCost(checked: Checked, sizes: Sizes): Range {
+export function estimateCost(checked: CheckedExpression, sizes: Sizes): Range {
   return new Estimator(checked, sizes).visit(checked.expr).cost;
 }
 
 class Estimator {
-  readonly #checked: Checked;
+  readonly #checked: CheckedExpression;
   readonly #sizes: Sizes;
   readonly #scopes: ReadonlyMap<string, ExprEstimate>[] = [];
 
-  constructor(checked: Checked, sizes: Sizes) {
+  constructor(checked: CheckedExpression, sizes: Sizes) {
     this.#checked = checked;
     this.#sizes = sizes;
   }
@@ -107,7 +107,7 @@ class Estimator {
 
   #call(expr: Call): ExprEstimate {
     const overloads = this.#checked.overloads.get(expr) ?? [];
-    const isMethodCall = overloads[0]?.member === true && expr.target !== undefined;
+    const isMethodCall = overloads[0]?.isMember === true && expr.target !== undefined;
     const operands = isMethodCall ? [expr.target, ...expr.args] : expr.args;
     const args = operands.map((operand) => this.visit(operand));
     const [first, second, third] = args;

@@ -1,4 +1,4 @@
-import type { AccessChecker, AccessDecision, Run } from "./functions.ts";
+import type { AccessChecker, AccessDecision, CallContext } from "./functions.ts";
 import type { Value } from "./values.ts";
 
 /** Thrown when an evaluation exceeds its cost limit. The expression cannot catch it. */
@@ -10,14 +10,14 @@ export class CostExceeded extends Error {
 }
 
 /**
- * Thrown to abort an evaluation that needs an asynchronous result. The evaluation is repeated when `until` resolves.
+ * Thrown to abort an evaluation that needs an asynchronous result. The evaluation is repeated when `pendingDecision` resolves.
  */
 export class Suspended extends Error {
   override readonly name = "Suspended";
-  readonly until: Promise<unknown>;
-  constructor(until: Promise<unknown>) {
+  readonly pendingDecision: Promise<unknown>;
+  constructor(pendingDecision: Promise<unknown>) {
     super("the evaluation waits for an authorizer");
-    this.until = until;
+    this.pendingDecision = pendingDecision;
   }
 }
 
@@ -44,29 +44,29 @@ export class AccessDecisionCache implements AccessChecker {
 const maxWork = 10_000_000;
 
 /** The state of one run of a program: its variables and its accumulated cost. */
-export class Evaluation implements Run {
+export class Evaluation implements CallContext {
   cost = 0;
   /**
    * The values of local variables (from comprehensions and `cel.bind`), indexed by the slots that planner.ts assigned.
    */
   readonly locals: (Value | undefined)[] = [];
   readonly variables: Variables;
-  readonly checks: AccessChecker;
-  readonly #limit: number;
+  readonly accessChecker: AccessChecker;
+  readonly #costLimit: number;
   #workSteps = 0;
 
   constructor(variables: Variables, checks: AccessChecker, limit: number) {
     this.variables = variables;
-    this.checks = checks;
-    this.#limit = limit;
+    this.accessChecker = checks;
+    this.#costLimit = limit;
   }
 
   spend(cost: number): void {
     this.cost += cost;
-    if (this.cost > this.#limit) throw new CostExceeded();
+    if (this.cost > this.#costLimit) throw new CostExceeded();
   }
 
-  work(steps: number): void {
+  addWork(steps: number): void {
     this.#workSteps += steps;
     if (this.#workSteps > maxWork) throw new CostExceeded();
   }

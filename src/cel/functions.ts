@@ -19,18 +19,18 @@ import {
 export interface Overload {
   readonly name: string;
   /** Whether the function is called as `target.name(...)`. If so, the target is the first entry of `params`. */
-  readonly member: boolean;
+  readonly isMember: boolean;
   readonly params: readonly Type[];
   readonly result: Type;
-  call(args: readonly Value[], run: Run): Value;
+  call(args: readonly Value[], run: CallContext): Value;
   /** If absent, the cost is 1. */
   readonly cost?: CostRule;
 }
 
 /** The part of the running evaluation that a function may use. */
-export interface Run extends Meter {
+export interface CallContext extends Meter {
   /** Makes and caches the expression's authorization checks (see libraries/authorizer.ts). */
-  readonly checks: AccessChecker;
+  readonly accessChecker: AccessChecker;
 }
 
 export interface AccessChecker {
@@ -54,7 +54,7 @@ type Implementation = (...args: never[]) => Value;
 /**
  * A set of CEL functions, declared by signature. `"string.startsWith(string) -> bool"` is a member function,
  * `"size(list(A)) -> int"` is a global function, and `"global sets.contains(...)"` is a global function with a dot in
- * its name. An implementation receives the call's arguments, followed by the current `Run`. The arguments match the
+ * its name. An implementation receives the call's arguments, followed by the current `CallContext`. The arguments match the
  * signature and are never errors.
  */
 export class Library {
@@ -62,10 +62,10 @@ export class Library {
 
   add(signatures: string | readonly string[], implementation: Implementation, cost?: CostRule): this {
     for (const signature of typeof signatures === "string" ? [signatures] : signatures) {
-      const { name, member, params, result } = parseSignature(signature);
+      const { name, isMember, params, result } = parseSignature(signature);
       this.overloads.push({
         name,
-        member,
+        isMember,
         params,
         result,
         call: adaptImplementation(params.length, implementation),
@@ -88,7 +88,7 @@ function adaptImplementation(count: number, implementation: Implementation): Ove
   return (args, run) => call(...args, run);
 }
 
-function parseSignature(signature: string): Pick<Overload, "name" | "member" | "params" | "result"> {
+function parseSignature(signature: string): Pick<Overload, "name" | "isMember" | "params" | "result"> {
   const global = signature.startsWith("global ");
   const [head = "", result = ""] = signature.slice(global ? 7 : 0).split(" -> ");
   const open = argumentListStart(head);
@@ -96,7 +96,7 @@ function parseSignature(signature: string): Pick<Overload, "name" | "member" | "
   const path = head.slice(0, open);
   const dot = global ? -1 : path.lastIndexOf(".");
   const target = dot < 0 ? [] : [parseType(path.slice(0, dot))];
-  return { name: path.slice(dot + 1), member: dot >= 0, params: [...target, ...params], result: parseType(result) };
+  return { name: path.slice(dot + 1), isMember: dot >= 0, params: [...target, ...params], result: parseType(result) };
 }
 
 /**

@@ -35,7 +35,7 @@ describe("arbitrary input", () => {
         const compiled = environment.compile(text);
         if ("problems" in compiled) return expect(compiled.problems).toMatch(/^ERROR: <input>:\d+:\d+: /);
         compiled.program.estimate(() => undefined);
-        const outcome = compiled.program.run(variables, { limit: 10_000 });
+        const outcome = compiled.program.run(variables, { costLimit: 10_000 });
         return expect("error" in outcome ? typeof outcome.error : "value" in outcome).toBeTruthy();
       }),
       { numRuns: 3_000 },
@@ -76,14 +76,14 @@ const samples: Readonly<Record<string, readonly string[]>> = {
 };
 
 /** The source text of a call to the overload. */
-function callSource({ name, member }: Overload, [a = "", b = "", c = ""]: readonly string[]): string {
+function callSource({ name, isMember }: Overload, [a = "", b = "", c = ""]: readonly string[]): string {
   if (name === "_?_:_") return `(${a} ? ${b} : ${c})`;
   if (name.startsWith("_[")) return a + name.slice(1).replace("_", b);
   if (name === "@in") return `(${a} in ${b})`;
   if (/^\W_$/.test(name)) return name[0] + a;
   if (/^_\W+_$/.test(name)) return `(${a} ${name.slice(1, -1)} ${b})`;
   const args = [a, b, c].filter((arg) => arg !== "");
-  return member ? `${a}.${name}(${args.slice(1).join(", ")})` : `${name}(${args.join(", ")})`;
+  return isMember ? `${a}.${name}(${args.slice(1).join(", ")})` : `${name}(${args.join(", ")})`;
 }
 
 test("every function handles any arguments of its parameter types without throwing", () => {

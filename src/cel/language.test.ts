@@ -212,13 +212,13 @@ describe("limits", () => {
 
   test("exceeding the cost limit aborts the evaluation, and the expression cannot catch it", () => {
     const outcome = evaluate("l.all(x, l.all(y, x + y >= 0)) || true", { l: longList });
-    expect(outcome).toMatchObject({ error: "operation cancelled: actual cost limit exceeded", exceeded: true });
+    expect(outcome).toMatchObject({ error: "operation cancelled: actual cost limit exceeded", isCostExceeded: true });
   });
 
   test("limits the work of traversals that Kubernetes' cost model treats as free", () => {
     const text = "é".repeat(1_000_000);
     const outcome = evaluate("l.all(x, t.size() > 0)", { l: longList, t: text });
-    expect(outcome).toMatchObject({ exceeded: true });
+    expect(outcome).toMatchObject({ isCostExceeded: true });
   });
 
   test("a pattern that causes catastrophic backtracking in other engines finishes quickly", () => {

@@ -23,7 +23,7 @@ export function parse(source: string): Expr {
     );
   const parser = new Parser(tokenize(source));
   const expr = parser.expression();
-  parser.end();
+  parser.expectEnd();
   checkDepth(expr);
   return expr;
 }
@@ -46,7 +46,7 @@ const binaryOperators: readonly ReadonlySet<string>[] = [relations, new Set(["+"
 
 class Parser {
   readonly #tokens: readonly Token[];
-  #next = 0;
+  #position = 0;
   #depth = 0;
 
   constructor(list: readonly Token[]) {
@@ -54,19 +54,19 @@ class Parser {
   }
 
   get #token(): Token {
-    const token = this.#tokens[this.#next] ?? this.#tokens[this.#tokens.length - 1];
+    const token = this.#tokens[this.#position] ?? this.#tokens[this.#tokens.length - 1];
     if (token === undefined) throw new SyntaxProblem("Syntax error: mismatched input '<EOF>'", 0);
     return token;
   }
 
-  #take(text: string): boolean {
+  #accept(text: string): boolean {
     if (this.#token.text !== text || this.#token.type === "literal") return false;
-    this.#next++;
+    this.#position++;
     return true;
   }
 
   #expect(text: string): void {
-    if (!this.#take(text)) this.#fail(`expecting '${text}'`);
+    if (!this.#accept(text)) this.#fail(`expecting '${text}'`);
   }
 
   #fail(expected: string): never {
@@ -74,7 +74,7 @@ class Parser {
     throw new SyntaxProblem(`Syntax error: mismatched input '${text}' ${expected}`, at);
   }
 
-  end(): void {
+  expectEnd(): void {
     if (this.#token.type !== "end") this.#fail("expecting <EOF>");
   }
 
@@ -82,7 +82,7 @@ class Parser {
     return this.#withDepthLimit(() => {
       const condition = this.#logicalChain("||", () => this.#logicalChain("&&", () => this.#binaryOperation(0)));
       const { at } = this.#token;
-      if (!this.#take("?")) return condition;
+      if (!this.#accept("?")) return condition;
       const whenTrue = this.#logicalChain("||", () => this.#logicalChain("&&", () => this.#binaryOperation(0)));
       this.#expect(":");
       return { op: "call", at, name: "_?_:_", target: undefined, args: [condition, whenTrue, this.expression()] };
@@ -104,7 +104,7 @@ class Parser {
   #logicalChain(operator: "&&" | "||", operand: () => Expr): Expr {
     const terms = [operand()];
     const offsets: number[] = [];
-    for (let at = this.#token.at; this.#take(operator); at = this.#token.at) {
+    for (let at = this.#token.at; this.#accept(operator); at = this.#token.at) {
       offsets.push(at);
       terms.push(operand());
     }
@@ -126,7 +126,7 @@ class Parser {
       if (length >= maxDepth)
         throw new SyntaxProblem(`expression recursion limit exceeded: ${maxDepth}`, this.#token.at);
       const { text, at } = this.#token;
-      this.#next++;
+      this.#position++;
       const name = text === "in" ? "@in" : `_${text}_`;
       left = { op: "call", at, name, target: undefined, args: [left, this.#binaryOperation(level + 1)] };
     }
@@ -135,9 +135,9 @@ class Parser {
 
   #unary(): Expr {
     const { text, at } = this.#token;
-    if (!this.#take("!") && !this.#take("-")) return this.#member();
+    if (!this.#accept("!") && !this.#accept("-")) return this.#member();
     let count = 1;
-    while (this.#take(text)) count++;
+    while (this.#accept(text)) count++;
     const token = this.#token;
     if (
       text === "-" &&
@@ -146,7 +146,7 @@ class Parser {
     ) {
       // The sign is part of the literal, so that the smallest int can be written.
       const { value } = token;
-      this.#next++;
+      this.#position++;
       const operand = this.#suffixes({ op: "literal", at, value: -value });
       return count % 2 === 1 ? operand : { op: "call", at, name: "-_", target: undefined, args: [operand] };
     }
@@ -164,22 +164,22 @@ class Parser {
       if (length >= maxDepth)
         throw new SyntaxProblem(`expression recursion limit exceeded: ${maxDepth}`, this.#token.at);
       const { at } = this.#token;
-      if (this.#take(".")) {
-        const optional = this.#take("?");
+      if (this.#accept(".")) {
+        const optional = this.#accept("?");
         const field = this.#name();
         const parenOffset = this.#token.at;
-        if (!optional && this.#take("("))
+        if (!optional && this.#accept("("))
           operand = expand({ op: "call", at: parenOffset, name: field, target: operand, args: this.#items(")").items });
         else operand = { op: "select", at, operand, field, mode: optional ? "optional" : "value" };
-      } else if (this.#take("[")) {
-        const name = this.#take("?") ? "_[?_]" : "_[_]";
+      } else if (this.#accept("[")) {
+        const name = this.#accept("?") ? "_[?_]" : "_[_]";
         const index = this.expression();
         this.#expect("]");
         operand = { op: "call", at, name, target: undefined, args: [operand, index] };
       } else if (this.#token.text === "{" && this.#token.type === "symbol") {
         const type = qualifiedName(operand);
         if (type === undefined) return operand;
-        this.#next++;
+        this.#position++;
         operand = { op: "struct", at: operand.at, type, fields: this.#fields() };
       } else return operand;
     }
@@ -188,7 +188,7 @@ class Parser {
   #name(): string {
     const { type, text } = this.#token;
     if (type !== "name" || text === "in") this.#fail("expecting IDENTIFIER");
-    this.#next++;
+    this.#position++;
     return text;
   }
 
@@ -197,18 +197,18 @@ class Parser {
     const { at } = token;
     if (token.type === "literal") {
       if (token.value === minIntMagnitude) throw new SyntaxProblem("invalid int literal", at);
-      this.#next++;
+      this.#position++;
       return { op: "literal", at, value: token.value };
     }
-    if (this.#take("(")) {
+    if (this.#accept("(")) {
       const inner = this.expression();
       this.#expect(")");
       return inner;
     }
-    if (this.#take("[")) return { op: "list", at, ...this.#items("]") };
-    if (this.#take("{")) return { op: "map", at, entries: this.#entries() };
+    if (this.#accept("[")) return { op: "list", at, ...this.#items("]") };
+    if (this.#accept("{")) return { op: "map", at, entries: this.#entries() };
     // A leading dot marks an absolute name. It is ignored, because only the root container exists.
-    if (token.text === "." && token.type === "symbol") this.#next++;
+    if (token.text === "." && token.type === "symbol") this.#position++;
     if (this.#token.type !== "name" || this.#token.text === "in")
       this.#fail(
         "expecting {'[', '{', '(', '.', '-', '!', 'true', 'false', 'null', NUM_FLOAT, NUM_INT, NUM_UINT, STRING, BYTES, IDENTIFIER}",
@@ -216,7 +216,7 @@ class Parser {
     const name = this.#name();
     if (reservedWords.has(name)) throw new SyntaxProblem(`reserved identifier: ${name}`, at);
     const parenOffset = this.#token.at;
-    if (this.#take("("))
+    if (this.#accept("("))
       return expand({ op: "call", at: parenOffset, name, target: undefined, args: this.#items(")").items });
     return { op: "name", at, name };
   }
@@ -225,10 +225,10 @@ class Parser {
   #items(close: ")" | "]"): { items: Expr[]; optional: Set<number> } {
     const items: Expr[] = [];
     const optional = new Set<number>();
-    while (!this.#take(close)) {
-      if (close === "]" && this.#take("?")) optional.add(items.length);
+    while (!this.#accept(close)) {
+      if (close === "]" && this.#accept("?")) optional.add(items.length);
       items.push(this.expression());
-      if (this.#take(",")) {
+      if (this.#accept(",")) {
         if (close === ")" && this.#token.text === ")") this.#fail("expecting an argument");
       } else if (this.#token.text !== close) this.#fail(`expecting {'${close}', ','}`);
     }
@@ -237,24 +237,24 @@ class Parser {
 
   #entries(): MapEntry[] {
     const entries: MapEntry[] = [];
-    while (!this.#take("}")) {
-      const optional = this.#take("?");
+    while (!this.#accept("}")) {
+      const optional = this.#accept("?");
       const key = this.expression();
       this.#expect(":");
       entries.push({ key, value: this.expression(), optional });
-      if (!this.#take(",") && this.#token.text !== "}") this.#fail("expecting {'}', ','}");
+      if (!this.#accept(",") && this.#token.text !== "}") this.#fail("expecting {'}', ','}");
     }
     return entries;
   }
 
   #fields(): Struct["fields"] {
     const fields: Struct["fields"][number][] = [];
-    while (!this.#take("}")) {
-      const optional = this.#take("?");
+    while (!this.#accept("}")) {
+      const optional = this.#accept("?");
       const name = this.#name();
       this.#expect(":");
       fields.push({ name, value: this.expression(), optional });
-      if (!this.#take(",") && this.#token.text !== "}") this.#fail("expecting {'}', ','}");
+      if (!this.#accept(",") && this.#token.text !== "}") this.#fail("expecting {'}', ','}");
     }
     return fields;
   }

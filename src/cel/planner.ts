@@ -1,4 +1,4 @@
-import type { Checked } from "./checker.ts";
+import type { CheckedExpression } from "./checker.ts";
 import { costs } from "./cost.ts";
 import type { Evaluation } from "./evaluation.ts";
 import { accepts, isError, type Overload } from "./functions.ts";
@@ -21,9 +21,9 @@ import {
 } from "./values.ts";
 
 /** An expression compiled to one function. Errors are returned as values. */
-export type Step = (run: Evaluation) => Value;
+export type Step = (evaluation: Evaluation) => Value;
 
-export function plan(checked: Checked): Step {
+export function plan(checked: CheckedExpression): Step {
   return new Planner(checked).step(checked.expr);
 }
 
@@ -46,15 +46,15 @@ class GrowingMap extends PlainMap {
 interface Local {
   readonly slot: number;
   /** The initializer of a let variable, evaluated on the first read. */
-  readonly lazy?: Step;
+  readonly initializer?: Step;
 }
 
 class Planner {
-  readonly #checked: Checked;
+  readonly #checked: CheckedExpression;
   readonly #scopes: ReadonlyMap<string, Local>[] = [];
   #slotCount = 0;
 
-  constructor(checked: Checked) {
+  constructor(checked: CheckedExpression) {
     this.#checked = checked;
   }
 
@@ -80,12 +80,12 @@ class Planner {
         return this.#fold(expr);
       case "let": {
         const slot = this.#slotCount++;
-        const lazy = this.step(expr.value);
-        const body = this.#withScope(new Map([[expr.name, { slot, lazy }]]), () => this.step(expr.body));
-        return (run) => {
-          run.locals[slot] = undefined;
-          run.spend(costs.list);
-          return body(run);
+        const initializer = this.step(expr.value);
+        const body = this.#withScope(new Map([[expr.name, { slot, initializer }]]), () => this.step(expr.body));
+        return (evaluation) => {
+          evaluation.locals[slot] = undefined;
+          evaluation.spend(costs.list);
+          return body(evaluation);
         };
       }
     }
@@ -107,21 +107,21 @@ class Planner {
     if (reference !== undefined) {
       const { variable } = reference;
       const missingVariableError = new CelError(`no such attribute(s): ${variable}`);
-      return (run) => {
-        run.spend(costs.name);
-        const value = run.variables[variable];
+      return (evaluation) => {
+        evaluation.spend(costs.name);
+        const value = evaluation.variables[variable];
         return value === undefined ? missingVariableError : value;
       };
     }
     let local: Local | undefined;
     for (const scope of this.#scopes) local = scope.get(name) ?? local;
-    const { slot = 0, lazy } = local ?? {};
-    return (run) => {
-      run.spend(costs.name);
-      const cached = run.locals[slot];
+    const { slot = 0, initializer } = local ?? {};
+    return (evaluation) => {
+      evaluation.spend(costs.name);
+      const cached = evaluation.locals[slot];
       if (cached !== undefined) return cached;
-      const value = lazy?.(run) ?? null;
-      run.locals[slot] = value;
+      const value = initializer?.(evaluation) ?? null;
+      evaluation.locals[slot] = value;
       return value;
     };
   }
@@ -129,10 +129,10 @@ class Planner {
   #select({ operand: from, field, mode }: Select): Step {
     const operand = this.step(from);
     const noSuchKeyError = noSuchKey(field);
-    return (run) => {
-      const base = operand(run);
+    return (evaluation) => {
+      const base = operand(evaluation);
       if (isError(base)) return base;
-      if (mode !== "test") run.spend(costs.select);
+      if (mode !== "test") evaluation.spend(costs.select);
       const isOptionalChain = base instanceof Optional;
       const container = isOptionalChain ? base.value : base;
       if (container === undefined) return mode === "test" ? false : base;
@@ -152,18 +152,18 @@ class Planner {
   #call(expr: Call): Step {
     const { name, target, args } = expr;
     const overloads = this.#checked.overloads.get(expr) ?? [];
-    const isMemberCall = overloads[0]?.member === true && target !== undefined;
+    const isMemberCall = overloads[0]?.isMember === true && target !== undefined;
     const special = this.#specialCall(name, isMemberCall ? [target, ...args] : args);
     if (special !== undefined) return special;
     const steps = (isMemberCall ? [target, ...args] : args).map((arg) => this.step(arg));
-    return (run) => {
+    return (evaluation) => {
       const values: Value[] = [];
       for (const step of steps) {
-        const value = step(run);
+        const value = step(evaluation);
         if (isError(value)) return value;
         values.push(value);
       }
-      return invoke(overloads, values, run);
+      return invoke(overloads, values, evaluation);
     };
   }
 
@@ -204,16 +204,16 @@ class Planner {
       if (items.length > 0 && optional.size === 0) return () => constant;
     }
     const steps = items.map((item) => this.step(item));
-    return (run) => {
+    return (evaluation) => {
       const values: Value[] = [];
       for (const [at, step] of steps.entries()) {
-        const value = step(run);
+        const value = step(evaluation);
         if (isError(value)) return value;
         if (!optional.has(at)) values.push(value);
         else if (!(value instanceof Optional)) return noSuchOverload;
         else if (value.value !== undefined) values.push(value.value);
       }
-      run.spend(costs.list);
+      evaluation.spend(costs.list);
       return new PlainList(values);
     };
   }
@@ -224,12 +224,12 @@ class Planner {
       value: this.step(value),
       optional,
     }));
-    return (run) => {
+    return (evaluation) => {
       const mapEntries = new Map<string, readonly [Value, Value]>();
       for (const entry of steps) {
-        const key = entry.key(run);
+        const key = entry.key(evaluation);
         if (isError(key)) return key;
-        let value = entry.value(run);
+        let value = entry.value(evaluation);
         if (isError(value)) return value;
         if (entry.optional) {
           if (!(value instanceof Optional)) return noSuchOverload;
@@ -239,7 +239,7 @@ class Planner {
         const problem = put(mapEntries, key, value);
         if (problem !== undefined) return problem;
       }
-      run.spend(costs.map);
+      evaluation.spend(costs.map);
       return new PlainMap(mapEntries);
     };
   }
@@ -247,15 +247,15 @@ class Planner {
   #struct(expr: Struct): Step {
     const struct = this.#checked.structs.get(expr);
     const steps = expr.fields.map(({ name, value, optional }) => ({ name, value: this.step(value), optional }));
-    return (run) => {
+    return (evaluation) => {
       const fields = new Map<string, Value>();
       for (const { name, value, optional } of steps) {
-        const evaluated = value(run);
+        const evaluated = value(evaluation);
         if (isError(evaluated)) return evaluated;
         const inner = optional && evaluated instanceof Optional ? evaluated.value : evaluated;
         if (inner !== undefined) fields.set(name, inner);
       }
-      run.spend(costs.struct);
+      evaluation.spend(costs.struct);
       return struct?.build(fields) ?? noSuchOverload;
     };
   }
@@ -274,19 +274,19 @@ class Planner {
     const result = this.#withScope(resultScope, () => this.step(last));
     const visitsAll = test.op === "literal";
 
-    return (run) => {
-      const items = range(run);
+    return (evaluation) => {
+      const items = range(evaluation);
       if (isError(items)) return items;
-      const { locals } = run;
-      const initialValue = init(run);
+      const { locals } = evaluation;
+      const initialValue = init(evaluation);
       locals[slots.accumulator] = growsList ? new GrowingList([]) : growsMap ? new GrowingMap() : initialValue;
       /** Runs one iteration. Returns false to stop the loop. */
       const iterate = (first: Value, second: Value): boolean => {
-        run.work(1);
+        evaluation.addWork(1);
         locals[slots.first] = first;
         locals[slots.second] = second;
-        if (!visitsAll && condition(run) === false) return false;
-        const value = step(run);
+        if (!visitsAll && condition(evaluation) === false) return false;
+        const value = step(evaluation);
         locals[slots.accumulator] = value;
         // Stop at the first error. `all` and `exists` continue instead, because a later item can still decide their
         // result.
@@ -302,26 +302,26 @@ class Planner {
         for (const key of items.keys())
           if (!iterate(key, secondName === undefined ? null : (items.get(key) ?? null))) break;
       } else return noSuchOverload;
-      return result(run);
+      return result(evaluation);
     };
   }
 }
 
 const notFalseStep =
   (operand: Step): Step =>
-  (run) => {
-    run.spend(1);
-    return operand(run) !== false;
+  (evaluation) => {
+    evaluation.spend(1);
+    return operand(evaluation) !== false;
   };
 
 const ternaryStep =
   (test: Step, yes: Step, no: Step): Step =>
-  (run) => {
-    const condition = test(run);
+  (evaluation) => {
+    const condition = test(evaluation);
     return condition === true
-      ? yes(run)
+      ? yes(evaluation)
       : condition === false
-        ? no(run)
+        ? no(evaluation)
         : isError(condition)
           ? condition
           : noSuchOverload;
@@ -332,21 +332,21 @@ const ternaryStep =
  */
 const optionalOrStep =
   (optional: Step, other: Step, keepsOptional: boolean): Step =>
-  (run) => {
-    const first = optional(run);
+  (evaluation) => {
+    const first = optional(evaluation);
     if (isError(first)) return first;
-    run.spend(1);
+    evaluation.spend(1);
     if (!(first instanceof Optional)) return noSuchOverload;
-    if (first.value === undefined) return other(run);
+    if (first.value === undefined) return other(evaluation);
     return keepsOptional ? first : first.value;
   };
 
 /** Implements `&&` and `||`. An error in one operand is ignored if the other operand decides the result. */
 function logicalStep(left: Step, right: Step, shortCircuitValue: boolean): Step {
-  return (run) => {
-    const first = left(run);
+  return (evaluation) => {
+    const first = left(evaluation);
     if (first === shortCircuitValue) return shortCircuitValue;
-    const second = right(run);
+    const second = right(evaluation);
     if (second === shortCircuitValue) return shortCircuitValue;
     if (first === !shortCircuitValue && second === !shortCircuitValue) return !shortCircuitValue;
     return isError(first) ? first : isError(second) ? second : noSuchOverload;
@@ -356,12 +356,12 @@ function logicalStep(left: Step, right: Step, shortCircuitValue: boolean): Step 
 /** Implements `container[index]`. Indexing a non-container gives a "no such key" error, as field selection does. */
 const indexStep =
   (container: Step, index: Step): Step =>
-  (run) => {
-    const base = container(run);
+  (evaluation) => {
+    const base = container(evaluation);
     if (isError(base)) return base;
-    const key = index(run);
+    const key = index(evaluation);
     if (isError(key)) return key;
-    run.spend(1);
+    evaluation.spend(1);
     if (base instanceof ListValue) return itemAt(base, key);
     if (base instanceof Optional) return optionalItem(base, key);
     const item = base instanceof MapValue ? base.get(key) : undefined;
@@ -370,12 +370,12 @@ const indexStep =
 
 /** Implements `accumulator + [item]`, which only macros generate. */
 function appendStep(list: Step, item: Step): Step {
-  return (run) => {
-    const growingList = list(run);
-    const value = item(run);
+  return (evaluation) => {
+    const growingList = list(evaluation);
+    const value = item(evaluation);
     if (isError(growingList)) return growingList;
     if (isError(value)) return value;
-    run.spend(costs.list + 1);
+    evaluation.spend(costs.list + 1);
     if (!(growingList instanceof GrowingList)) return noSuchOverload;
     growingList.items.push(value);
     return growingList;
@@ -383,15 +383,15 @@ function appendStep(list: Step, item: Step): Step {
 }
 
 function insertStep(map: Step, key: Step, value: Step | undefined): Step {
-  return (run) => {
-    const growingMap = map(run);
+  return (evaluation) => {
+    const growingMap = map(evaluation);
     if (isError(growingMap)) return growingMap;
-    const first = key(run);
+    const first = key(evaluation);
     if (isError(first)) return first;
-    run.spend(1);
+    evaluation.spend(1);
     if (!(growingMap instanceof GrowingMap)) return noSuchOverload;
     if (value !== undefined) {
-      const evaluated = value(run);
+      const evaluated = value(evaluation);
       return isError(evaluated)
         ? evaluated
         : (put(growingMap.entries, first, evaluated, "insert failed: key %s already exists") ?? growingMap);
@@ -423,14 +423,14 @@ function put(
   return undefined;
 }
 
-function invoke(overloads: readonly Overload[], values: readonly Value[], run: Evaluation): Value {
+function invoke(overloads: readonly Overload[], values: readonly Value[], evaluation: Evaluation): Value {
   for (const overload of overloads) {
     if (!argumentsMatch(overload.params, values)) continue;
-    const result = overload.call(values, run);
-    run.spend(overload.cost?.actual(values, result) ?? 1);
+    const result = overload.call(values, evaluation);
+    evaluation.spend(overload.cost?.actual(values, result) ?? 1);
     return result;
   }
-  run.spend(1);
+  evaluation.spend(1);
   return noSuchOverload;
 }
 

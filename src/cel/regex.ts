@@ -1,5 +1,5 @@
 import { RE2JS, RE2JSException } from "re2js";
-import { patternMatch, unknownSize } from "./cost.ts";
+import { patternMatchCost, unknownSize } from "./cost.ts";
 import { Library } from "./functions.ts";
 import { CelError, type Meter, PlainList } from "./values.ts";
 
@@ -50,7 +50,7 @@ function compile(pattern: string): RE2JS {
 function compileMetered(pattern: string, text: string, meter: Meter): RE2JS | CelError {
   try {
     const found = compilePattern(pattern);
-    meter.work(20 + (text.length * found.programSize()) / 16);
+    meter.addWork(20 + (text.length * found.programSize()) / 16);
     return found;
   } catch (error) {
     if (error instanceof PatternProblem) return new CelError(error.message);
@@ -71,10 +71,10 @@ const matches = (text: string, pattern: string, meter: Meter) => {
   const program = compileMetered(pattern, text, meter);
   return program instanceof CelError ? program : program.matcher(text).find();
 };
-const findCost = patternMatch((sizes) => ({ min: 0, max: (sizes[0] ?? unknownSize).max }));
+const findCost = patternMatchCost((sizes) => ({ min: 0, max: (sizes[0] ?? unknownSize).max }));
 
 export const regexLibrary = new Library()
-  .add(["string.matches(string) -> bool", "matches(string, string) -> bool"], matches, patternMatch())
+  .add(["string.matches(string) -> bool", "matches(string, string) -> bool"], matches, patternMatchCost())
   .add(
     "string.find(string) -> string",
     (text: string, pattern: string, meter: Meter) => {

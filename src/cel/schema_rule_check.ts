@@ -30,16 +30,16 @@ const reasons = ["FieldValueDuplicate", "FieldValueForbidden", "FieldValueInvali
  */
 export function ruleProblems(schema: RuleSchema, path: string): FieldError[] {
   const check = new RuleChecker();
-  check.visit(schema, { path, root: true, count: 1, uncorrelatablePath: undefined });
+  check.visit(schema, { path, isResourceRoot: true, maxOccurrences: 1, uncorrelatablePath: undefined });
   return [...check.errors, ...check.totalCostErrors(path)];
 }
 
 interface SchemaContext {
   readonly path: string;
   /** Whether this is the root of a resource, which has a kind and a name. */
-  readonly root: boolean;
+  readonly isResourceRoot: boolean;
   /** How many times the value can occur in an object. Undefined if an enclosing list or map has no size limit. */
-  readonly count: number | undefined;
+  readonly maxOccurrences: number | undefined;
   /**
    * The path of an enclosing list whose old and new items cannot be correlated, if there is one. Rules inside such a
    * list cannot use oldSelf.
@@ -53,11 +53,16 @@ class RuleChecker {
 
   visit(schema: RuleSchema, context: SchemaContext): void {
     const { path, uncorrelatablePath } = context;
-    const count = context.count === undefined ? undefined : childCount(schema, context.count);
+    const count = context.maxOccurrences === undefined ? undefined : childCount(schema, context.maxOccurrences);
     const visitChild = (part: RuleSchema | undefined, step: string, childUncorrelatablePath = uncorrelatablePath) => {
       if (part === undefined) return;
-      const root = part["x-kubernetes-embedded-resource"] === true;
-      this.visit(part, { path: `${path}.${step}`, root, count, uncorrelatablePath: childUncorrelatablePath });
+      const isResourceRoot = part["x-kubernetes-embedded-resource"] === true;
+      this.visit(part, {
+        path: `${path}.${step}`,
+        isResourceRoot,
+        maxOccurrences: count,
+        uncorrelatablePath: childUncorrelatablePath,
+      });
     };
     visitChild(valuesOf(schema), "additionalProperties");
     for (const [name, property] of Object.entries(schema.properties ?? {})) visitChild(property, `properties[${name}]`);
@@ -72,7 +77,7 @@ class RuleChecker {
 
   #checkRules(rules: readonly SchemaRule[], schema: RuleSchema, context: SchemaContext): void {
     const at = `${context.path}.x-kubernetes-validations`;
-    const type = schemaType(schema, context.root);
+    const type = schemaType(schema, context.isResourceRoot);
     const fieldErrors = rules.flatMap((rule, index) => ruleFieldProblems(rule, `${at}[${index}]`, type));
     this.errors.push(...fieldErrors);
     if (fieldErrors.length > 0) return;
@@ -85,7 +90,13 @@ class RuleChecker {
       const path = `${at}[${index}]`;
       if (typeof program === "string") this.errors.push(invalidRuleError(`${path}.rule`, rule, program));
       else
-        this.#recordCost(`${path}.rule`, "estimated rule cost", program, type, context.count ?? unboundedCount(type));
+        this.#recordCost(
+          `${path}.rule`,
+          "estimated rule cost",
+          program,
+          type,
+          context.maxOccurrences ?? unboundedCount(type),
+        );
       if (typeof message === "string") this.errors.push(invalidRuleError(`${path}.messageExpression`, rule, message));
       else if (message !== undefined)
         this.#recordCost(`${path}.messageExpression`, "estimated messageExpression cost", message, type, 1);

@@ -34,11 +34,15 @@ export function compileRules(schema: RuleSchema): SchemaRules | undefined {
   if (root === undefined) return undefined;
   return {
     validate(object, old) {
-      const run = new RuleRun();
+      const run = new RuleEvaluator();
       run.validateNode(
         root,
         object,
-        { value: old, known: old !== undefined, same: memoize(() => old !== undefined && sameValue(object, old)) },
+        {
+          value: old,
+          isCorrelated: old !== undefined,
+          isUnchanged: memoize(() => old !== undefined && sameValue(object, old)),
+        },
         "",
       );
       return { errors: run.errors, warnings: run.warnings };
@@ -126,7 +130,7 @@ export function compileRuleList(rules: readonly SchemaRule[], { type }: SchemaTy
       rule,
       program,
       message: rule.messageExpression ? messageProgram(environment, rule.messageExpression) : undefined,
-      readsOldSelf: typeof program !== "string" && program.reads("oldSelf"),
+      readsOldSelf: typeof program !== "string" && program.readsVariable("oldSelf"),
     };
   });
 }
@@ -138,17 +142,17 @@ function messageProgram(environment: Environment, source: string): Program | str
 }
 
 /**
- * The value at the same path before an update. `known` is false if the new value cannot be matched to an old one, as in
+ * The value at the same path before an update. `isCorrelated` is false if the new value cannot be matched to an old one, as in
  * a list without keys.
  */
 interface OldValue {
   readonly value: unknown;
-  readonly known: boolean;
+  readonly isCorrelated: boolean;
   /**
    * Whether the update left the value unchanged. If the value cannot be matched to an old value, the nearest ancestor
    * that can be matched is compared instead.
    */
-  same(): boolean;
+  isUnchanged(): boolean;
 }
 
 function memoize(work: () => boolean): () => boolean {
@@ -159,7 +163,7 @@ function memoize(work: () => boolean): () => boolean {
   };
 }
 
-class RuleRun {
+class RuleEvaluator {
   readonly errors: FieldError[] = [];
   readonly warnings: string[] = [];
   #budget = maxRequestCost;
@@ -227,17 +231,17 @@ class RuleRun {
       }
       const ruleLabel = rule.message?.trim() || rule.rule.trim();
       if ("error" in outcome) {
-        const { error, exceeded } = outcome;
-        this.errors.push(invalidValue(at, schemaTypeName, evaluationErrorMessage(error, exceeded, ruleLabel)));
-        if (exceeded) this.#isExhausted = true;
-        if (exceeded) return;
+        const { error, isCostExceeded } = outcome;
+        this.errors.push(invalidValue(at, schemaTypeName, evaluationErrorMessage(error, isCostExceeded, ruleLabel)));
+        if (isCostExceeded) this.#isExhausted = true;
+        if (isCostExceeded) return;
         continue;
       }
       if (outcome.value === true) continue;
       const detail = this.#evaluateMessage(message, variables) ?? (rule.message?.trim() || `failed rule: ${ruleLabel}`);
       const target = rule.fieldPath ? `${path}${path === "" ? rule.fieldPath.replace(/^\./, "") : rule.fieldPath}` : at;
       const error = errorFor(rule.reason, target, schemaTypeName, detail);
-      if (!readsOldSelf && before.same()) this.warnings.push(`${error.field}: ${error.message}`);
+      if (!readsOldSelf && before.isUnchanged()) this.warnings.push(`${error.field}: ${error.message}`);
       else this.errors.push(error);
     }
   }
@@ -280,11 +284,11 @@ function errorFor(reason: string | undefined, path: string, value: string, detai
 }
 
 function childOldValue(before: OldValue, value: unknown, old: unknown, comparable: boolean): OldValue {
-  const known = before.known && comparable;
+  const isCorrelated = before.isCorrelated && comparable;
   return {
-    value: known ? old : undefined,
-    known,
-    same: known ? memoize(() => old !== undefined && sameValue(value, old)) : before.same,
+    value: isCorrelated ? old : undefined,
+    isCorrelated,
+    isUnchanged: isCorrelated ? memoize(() => old !== undefined && sameValue(value, old)) : before.isUnchanged,
   };
 }
 

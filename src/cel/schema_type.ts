@@ -40,14 +40,14 @@ const maxRequestBytes = 3 * 1024 * 1024;
 export interface SchemaType {
   readonly type: Type;
   /** The maximum number of characters, items or entries; 0 for types without a size. */
-  readonly max: number;
+  readonly maxSize: number;
   /** The length in bytes of the shortest JSON encoding. */
   readonly minJsonBytes: number;
   readonly item?: SchemaType;
   readonly fields?: ReadonlyMap<string, SchemaType>;
 }
 
-const scalar = (type: Type, minJsonBytes: number, max = 0): SchemaType => ({ type, minJsonBytes, max });
+const scalar = (type: Type, minJsonBytes: number, max = 0): SchemaType => ({ type, minJsonBytes, maxSize: max });
 const mapKeyType = scalar(string, 2, 0);
 
 /**
@@ -100,7 +100,7 @@ function listType(schema: RuleSchema, name: string): SchemaType | undefined {
   return {
     type: { kind: "list", item: item.type, ...(merge === undefined ? {} : { merge }) },
     item,
-    max: Math.max(0, schema.maxItems ?? Math.floor((maxRequestBytes - 2) / (item.minJsonBytes + 1))),
+    maxSize: Math.max(0, schema.maxItems ?? Math.floor((maxRequestBytes - 2) / (item.minJsonBytes + 1))),
     minJsonBytes: 2,
   };
 }
@@ -112,7 +112,7 @@ function mapType(schema: RuleSchema, name: string): SchemaType | undefined {
   return {
     type: { kind: "map", key: string, value: item.type },
     item,
-    max: Math.max(0, schema.maxProperties ?? Math.floor((maxRequestBytes - 2) / (item.minJsonBytes + 6))),
+    maxSize: Math.max(0, schema.maxProperties ?? Math.floor((maxRequestBytes - 2) / (item.minJsonBytes + 6))),
     minJsonBytes: 2,
   };
 }
@@ -133,7 +133,7 @@ function objectType(schema: RuleSchema, name: string): SchemaType {
     if (required.has(jsonName) && property.default === undefined)
       minJsonBytes += jsonName.length + field.minJsonBytes + 4;
   }
-  return { type: { kind: "object", name, fields: celFields }, fields, max: 0, minJsonBytes };
+  return { type: { kind: "object", name, fields: celFields }, fields, maxSize: 0, minJsonBytes };
 }
 
 /** The maximum length in bytes, at up to four bytes per character. */
@@ -206,6 +206,6 @@ export function sizesOf(root: SchemaType): Sizes {
             : node.fields?.get(step);
       if (node === undefined) return undefined;
     }
-    return { min: 0, max: node.max };
+    return { min: 0, max: node.maxSize };
   };
 }

@@ -1,8 +1,8 @@
 import { formatGoFloat } from "../lib/go_number.ts";
 import {
   type CostRule,
-  comparison,
-  equality,
+  comparisonCost,
+  equalityCost,
   exactly,
   plus,
   scaled,
@@ -54,8 +54,8 @@ const logic = new Library()
   .add(["_&&_(bool, bool) -> bool", "_||_(bool, bool) -> bool"], implementedByPlanner)
   .add("@not_strictly_false(bool) -> bool", implementedByPlanner)
   .add("!_(bool) -> bool", (value: boolean) => !value)
-  .add("_==_(A, A) -> bool", equal, equality)
-  .add("_!=_(A, A) -> bool", (a: Value, b: Value, run: Meter) => !equal(a, b, run), comparison);
+  .add("_==_(A, A) -> bool", equal, equalityCost)
+  .add("_!=_(A, A) -> bool", (a: Value, b: Value, meter: Meter) => !equal(a, b, meter), comparisonCost);
 
 const stringConcatCost: CostRule = {
   estimate: ([a = unknownSize, b = unknownSize]) => ({ cost: scaled(plus(a, b), 0.1), size: plus(a, b) }),
@@ -70,11 +70,11 @@ const listConcatCost: CostRule = {
 /** The maximum depth of nested list concatenations. A deeper chain is copied into a flat list, which counts as work. */
 const maxJoins = 32;
 
-function join(a: ListValue, b: ListValue, run: Meter): ListValue {
-  if (a.merge !== undefined) return mergeLists(a, b, a.merge, run);
+function join(a: ListValue, b: ListValue, meter: Meter): ListValue {
+  if (a.merge !== undefined) return mergeLists(a, b, a.merge, meter);
   const list = new JoinedList(a, b);
   if (list.depth <= maxJoins) return list;
-  run.work(list.size);
+  meter.addWork(list.size);
   return new PlainList(Array.from({ length: list.size }, (_, index) => list.at(index)));
 }
 
@@ -82,13 +82,13 @@ function join(a: ListValue, b: ListValue, run: Meter): ListValue {
  * Concatenates lists whose x-kubernetes-list-type is set or map. New items are appended, and an item with an existing
  * key replaces the old one.
  */
-function mergeLists(a: ListValue, b: ListValue, merge: NonNullable<ListValue["merge"]>, run: Meter): ListValue {
+function mergeLists(a: ListValue, b: ListValue, merge: NonNullable<ListValue["merge"]>, meter: Meter): ListValue {
   const items = Array.from({ length: a.size }, (_, index) => a.at(index));
   const identity = (item: Value) =>
     merge === "set" || !isMap(item) ? item : new PlainList(merge.keys.map((key) => item.get(key) ?? null));
   for (let index = 0; index < b.size; index++) {
     const item = b.at(index);
-    const position = items.findIndex((existing) => equal(identity(existing), identity(item), run));
+    const position = items.findIndex((existing) => equal(identity(existing), identity(item), meter));
     if (position < 0) items.push(item);
     else items[position] = item;
   }
@@ -117,8 +117,8 @@ const arithmetic = new Library()
   .add("_+_(string, string) -> string", (a: string, b: string) => a + b, stringConcatCost)
   .add(
     "_+_(bytes, bytes) -> bytes",
-    (a: Uint8Array, b: Uint8Array, run: Meter) => {
-      run.work((a.length + b.length) / 64);
+    (a: Uint8Array, b: Uint8Array, meter: Meter) => {
+      meter.addWork((a.length + b.length) / 64);
       const sum = new Uint8Array(a.length + b.length);
       sum.set(a);
       sum.set(b, a.length);
@@ -145,8 +145,8 @@ const orderingOperators: readonly [string, (order: number) => boolean][] = [
 ];
 const numericTypes = ["int", "uint", "double"];
 for (const [operator, holds] of orderingOperators) {
-  const test = (a: Value, b: Value, run: Meter) => {
-    const order = compare(a, b, run);
+  const test = (a: Value, b: Value, meter: Meter) => {
+    const order = compare(a, b, meter);
     return order === undefined ? noSuchOverload : holds(order);
   };
   const numericOverloads = numericTypes.flatMap((left) =>
@@ -154,7 +154,7 @@ for (const [operator, holds] of orderingOperators) {
   );
   const sameTypeOverloads = ["bool", "timestamp", "duration"].map((type) => `${operator}(${type}, ${type}) -> bool`);
   ordering.add([...numericOverloads, ...sameTypeOverloads], test);
-  ordering.add([`${operator}(string, string) -> bool`, `${operator}(bytes, bytes) -> bool`], test, comparison);
+  ordering.add([`${operator}(string, string) -> bool`, `${operator}(bytes, bytes) -> bool`], test, comparisonCost);
 }
 
 /** Returns `list[index]`. The index must be an int, or, if its type is dyn, any number with an integer value. */
@@ -168,19 +168,19 @@ const collections = new Library()
   .add(["_[_](list(A), int) -> A", "_[_](map(A, B), A) -> B"], implementedByPlanner)
   .add(
     "@in(A, list(A)) -> bool",
-    (item: Value, list: ListValue, run: Meter) => includes(list, item, run),
+    (item: Value, list: ListValue, meter: Meter) => includes(list, item, meter),
     traversalCost(1, 1),
   )
   .add("@in(A, map(A, B)) -> bool", (key: Value, map: MapValue) => map.get(key) !== undefined)
-  .add(["size(string) -> int", "string.size() -> int"], (text: string, run: Meter) => {
-    run.work(text.length / 4);
-    return BigInt(codePoints(text));
+  .add(["size(string) -> int", "string.size() -> int"], (text: string, meter: Meter) => {
+    meter.addWork(text.length / 4);
+    return BigInt(countCodePoints(text));
   })
   .add(["size(bytes) -> int", "bytes.size() -> int"], (data: Uint8Array) => BigInt(data.length))
   .add(["size(list(A)) -> int", "list(A).size() -> int"], (list: ListValue) => BigInt(list.size))
   .add(["size(map(A, B)) -> int", "map(A, B).size() -> int"], (map: MapValue) => BigInt(map.size));
 
-export function codePoints(text: string): number {
+export function countCodePoints(text: string): number {
   let count = text.length;
   for (let at = 0; at < text.length; at++) {
     const code = text.charCodeAt(at);
@@ -273,8 +273,8 @@ const conversions = new Library()
 const stringFunctions = new Library()
   .add(
     "string.contains(string) -> bool",
-    (whole: string, part: string, run: Meter) => {
-      run.work(whole.length / 16);
+    (whole: string, part: string, meter: Meter) => {
+      meter.addWork(whole.length / 16);
       return whole.includes(part);
     },
     {
@@ -312,8 +312,8 @@ for (const [name, field] of fields) {
     const date = wallClock(time, "");
     return date instanceof CelError ? date : BigInt(field(date));
   });
-  timeFunctions.add(`timestamp.${name}(string) -> int`, (time: Timestamp, zone: string, run: Meter) => {
-    run.work(5_000);
+  timeFunctions.add(`timestamp.${name}(string) -> int`, (time: Timestamp, zone: string, meter: Meter) => {
+    meter.addWork(5_000);
     const date = wallClock(time, zone);
     return date instanceof CelError ? date : BigInt(field(date));
   });

@@ -7,19 +7,19 @@ import { dyn, type Type, typeText } from "./types.ts";
 export class Unification {
   readonly #bindings = new Map<string, Type>();
   /** The previous bindings, to restore if an overload does not match. */
-  #trail: [string, Type | undefined][] = [];
+  #undoLog: [string, Type | undefined][] = [];
   #nextParamId = 0;
 
   /** Creates a fresh type parameter. */
-  parameter(): Type {
+  freshParameter(): Type {
     return { kind: "param", name: `_var${this.#nextParamId++}` };
   }
 
   /** Instantiates a signature's types with fresh parameters. */
-  instance(types: readonly Type[]): Type[] {
+  instantiate(types: readonly Type[]): Type[] {
     const freshParams = new Map<string, Type>();
     const rename = (name: string) => {
-      const parameter = freshParams.get(name) ?? this.parameter();
+      const parameter = freshParams.get(name) ?? this.freshParameter();
       freshParams.set(name, parameter);
       return parameter;
     };
@@ -27,24 +27,24 @@ export class Unification {
   }
 
   /** Runs `attempt`, and undoes its bindings if it returns false. */
-  try(attempt: () => boolean): boolean {
-    const outerTrail = this.#trail;
-    this.#trail = [];
+  withRollback(attempt: () => boolean): boolean {
+    const outerUndoLog = this.#undoLog;
+    this.#undoLog = [];
     const fits = attempt();
     if (!fits)
-      for (const [name, before] of this.#trail.reverse()) {
+      for (const [name, before] of this.#undoLog.reverse()) {
         if (before === undefined) this.#bindings.delete(name);
         else this.#bindings.set(name, before);
       }
-    this.#trail = fits ? [...outerTrail, ...this.#trail] : outerTrail;
+    this.#undoLog = fits ? [...outerUndoLog, ...this.#undoLog] : outerUndoLog;
     return fits;
   }
 
   /** Replaces the bound type parameters with their types. Unbound parameters are replaced with `fallback`, if given. */
-  resolved(type: Type, fallback?: Type): Type {
+  resolve(type: Type, fallback?: Type): Type {
     return mapParams(type, (name) => {
       const bound = this.#bindings.get(name);
-      return bound === undefined ? (fallback ?? { kind: "param", name }) : this.resolved(bound, fallback);
+      return bound === undefined ? (fallback ?? { kind: "param", name }) : this.resolve(bound, fallback);
     });
   }
 
@@ -76,25 +76,25 @@ export class Unification {
     if (type.kind === "param" && type.name === name) return true;
     const bound = this.#bindings.get(name);
     if (bound === undefined) {
-      if (this.#mentions(type, name)) return false;
+      if (this.#containsParameter(type, name)) return false;
       this.#set(name, type);
       return true;
     }
     if (!this.assignable(type, bound)) return false;
     // Widen the binding: for example, int and dyn unify to dyn.
     const widened = moreGeneral(bound, type);
-    if (widened !== bound && !this.#mentions(widened, name)) this.#set(name, widened);
+    if (widened !== bound && !this.#containsParameter(widened, name)) this.#set(name, widened);
     return true;
   }
 
   #set(name: string, type: Type): void {
-    this.#trail.push([name, this.#bindings.get(name)]);
+    this.#undoLog.push([name, this.#bindings.get(name)]);
     this.#bindings.set(name, type);
   }
 
-  #mentions(type: Type, name: string): boolean {
+  #containsParameter(type: Type, name: string): boolean {
     let found = false;
-    mapParams(this.resolved(type), (param) => {
+    mapParams(this.resolve(type), (param) => {
       found ||= param === name;
       return dyn;
     });

@@ -201,10 +201,10 @@ export function typeName(value: Value): string {
 
 /**
  * Counts the work of an evaluation (items and characters processed), including work that Kubernetes' cost model treats
- * as free. `work` throws if the limit is exceeded.
+ * as free. `addWork` throws if the limit is exceeded.
  */
 export interface Meter {
-  work(steps: number): void;
+  addWork(steps: number): void;
 }
 
 const numericValueOf = (value: Value): bigint | number | undefined =>
@@ -215,7 +215,7 @@ const numericValueOf = (value: Value): bigint | number | undefined =>
  * must match.
  */
 export function equal(a: Value, b: Value, meter: Meter): boolean {
-  meter.work(1);
+  meter.addWork(1);
   const left = numericValueOf(a);
   if (left !== undefined) {
     const right = numericValueOf(b);
@@ -223,7 +223,7 @@ export function equal(a: Value, b: Value, meter: Meter): boolean {
     return right !== undefined && left == right;
   }
   if (a === null || typeof a !== "object") {
-    if (typeof a === "string" && typeof b === "string") meter.work(Math.min(a.length, b.length) / 64);
+    if (typeof a === "string" && typeof b === "string") meter.addWork(Math.min(a.length, b.length) / 64);
     return a === b;
   }
   if (a instanceof ListValue) return b instanceof ListValue && equalLists(a, b, meter);
@@ -298,12 +298,12 @@ export function compare(a: Value, b: Value, meter: Meter): number | undefined {
     // biome-ignore lint/suspicious/noDoubleEquals: == compares a bigint with a number by value, exactly.
     return left < right ? -1 : left > right ? 1 : left == right ? 0 : Number.NaN;
   if (typeof a === "string" && typeof b === "string") {
-    meter.work(Math.min(a.length, b.length) / 8);
+    meter.addWork(Math.min(a.length, b.length) / 8);
     return compareText(a, b);
   }
   if (typeof a === "boolean" && typeof b === "boolean") return Number(a) - Number(b);
   if (a instanceof Uint8Array && b instanceof Uint8Array) {
-    meter.work(Math.min(a.length, b.length) / 8);
+    meter.addWork(Math.min(a.length, b.length) / 8);
     return compareBytes(a, b);
   }
   if ((a instanceof Duration && b instanceof Duration) || (a instanceof Timestamp && b instanceof Timestamp))

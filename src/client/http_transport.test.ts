@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, expect, test } from "bun:test";
-import { BearerTokens, knownToken } from "../api/authentication/bearer_tokens.ts";
+import { BearerTokens, staticToken } from "../api/authentication/bearer_tokens.ts";
 import { mastersAuthorizer } from "../api/authorization.ts";
 import { createHttpHandler } from "../api/http/app.ts";
 import { createAuthenticator } from "../api/http/authentication.ts";
@@ -54,7 +54,7 @@ beforeAll(async () => {
     kinds,
     authenticate: createAuthenticator(
       new BearerTokens({
-        known: () => [knownToken(token, identity)],
+        staticTokens: () => [staticToken(token, identity)],
         verifiers: [],
         audiences: ["wherry"],
         clock: realClock,

@@ -77,12 +77,12 @@ export interface ValidationContext<T> {
 }
 
 /** The result of checking untyped JSON against a schema (machinery/check.ts). */
-export interface Checked<T> {
+export interface CheckResult<T> {
   readonly object: T;
   /** Messages such as `unknown field "spec.foo"`, for strict decoding and warnings. At most 100, without duplicates. */
   readonly problems: readonly string[];
   /** One warning for each field that was dropped because its feature gate is off. */
-  readonly dropped?: readonly string[];
+  readonly droppedFieldWarnings?: readonly string[];
 }
 
 export interface CheckOptions {
@@ -96,7 +96,7 @@ export interface CheckOptions {
    */
   readonly onlyCanonicalQuantities?: boolean;
   /** If true, fields whose feature gate is off are kept. For tests of the codecs (default: false). */
-  readonly keepDisabled?: boolean;
+  readonly keepDisabledFields?: boolean;
 }
 
 /**
@@ -169,7 +169,7 @@ export interface KindDefinition<T extends KubeObject> {
   /** Set only if the resource has several versions. */
   readonly versions?: Versions;
   /** A warning that is returned with every request: "v1 X is deprecated in v1.33+; use Y". */
-  readonly deprecation?: string;
+  readonly deprecationWarning?: string;
   /**
    * Whether the kind has a status subresource. If so, writes to the main resource ignore `status`, and writes to
    * /status ignore all other fields.
@@ -194,7 +194,7 @@ export interface KindDefinition<T extends KubeObject> {
    * A custom type check, used instead of the check against `schema` if `schema` cannot fully describe the kind. Throws
    * TypeMismatch.
    */
-  check?(value: unknown, options?: CheckOptions): Checked<T>;
+  check?(value: unknown, options?: CheckOptions): CheckResult<T>;
   /** The grace period of a DELETE request that specifies none. If 0 or absent, the object is deleted immediately. */
   gracePeriodSeconds?(object: Observed<T>): number;
   /**
@@ -221,7 +221,7 @@ export interface KindDefinition<T extends KubeObject> {
    */
   readonly warnsOnlyOnGenerationChange?: boolean;
   /** If set, a completed DELETE returns the deleted object instead of a Status. */
-  readonly deleteShowsObject?: true;
+  readonly returnsDeletedObject?: true;
   /** If set, a DELETE without a propagation policy orphans the dependents. The value is the warning, or "" for none. */
   readonly orphanByDefaultWarning?: string;
   /** Returns the reason why the object may not be deleted (the text after `is forbidden: `), or undefined if it may. */

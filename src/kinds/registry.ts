@@ -43,7 +43,7 @@ export class KindRegistry {
 
   /**
    * Sets the API versions that extension API servers serve. The fallback kinds of those versions are then hidden from
-   * every lookup except `ownResource`.
+   * every lookup except `byResourceOrFallback`.
    */
   setExtensionApiVersions(apiVersions: ReadonlySet<string>): void {
     const current = this.#extensionApiVersions;
@@ -103,7 +103,7 @@ export class KindRegistry {
    * Like `byResource`, but also finds a fallback kind that an extension API server has replaced. In-process clients use
    * this, because their requests are not proxied to extension API servers.
    */
-  ownResource(group: string, version: string, plural: string): AnyKind | undefined {
+  byResourceOrFallback(group: string, version: string, plural: string): AnyKind | undefined {
     const isMatchingFallback = (kind: AnyKind) =>
       kind.isFallback === true && kind.group === group && kind.version === version && kind.plural === plural;
     return this.byResource(group, version, plural) ?? this.#builtIn.find(isMatchingFallback);

@@ -162,7 +162,8 @@ export function startControlLoops(
     caPem: async () => (caFile === undefined ? undefined : new TextDecoder().decode(await env.disk.readFile(caFile))),
     userAgent: `wherry/${env.version}`,
   };
-  const issueSecretToken: IssueSecretToken = (...args) => api.core.authentication.accounts.issueLegacy(...args);
+  const issueSecretToken: IssueSecretToken = (...args) =>
+    api.core.authentication.serviceAccountTokens.issueLegacy(...args);
   const startAllControllers = async (term: number, signal: AbortSignal) => {
     const deletions = new DeletionRecorder({
       client: api.leaderClient("system:kube-controller-manager", term),

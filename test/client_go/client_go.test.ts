@@ -29,7 +29,7 @@ async function echo(request: Request): Promise<Response> {
   const { apiVersion, kind } = Manifest.parse(value);
   const schema = schemaOf(kinds, apiVersion, kind);
   if (schema === undefined) return new Response("the kind is not served", { status: 404 });
-  const { object, problems } = checkMessage(schema, value, { keepDisabled: true });
+  const { object, problems } = checkMessage(schema, value, { keepDisabledFields: true });
   if (problems.length > 0) return new Response(problems.join(", "), { status: 400 });
   return request.headers.get("accept")?.endsWith("json")
     ? Response.json(object)
@@ -99,7 +99,10 @@ describe.skipIf(findGo() === undefined)("with k8s.io/api and client-go (needs Go
       const [, name, ...path] = pathname.split("/");
       const { api } = servers.find(({ example }) => example.server === name) ?? {};
       const { method, headers, body, signal } = request;
-      return api?.fetchPlain(`/${path.join("/")}${search}`, { method, headers, body, signal }) ?? Response.error();
+      return (
+        api?.fetchWithoutCredentials(`/${path.join("/")}${search}`, { method, headers, body, signal }) ??
+        Response.error()
+      );
     };
     const { fields, problems } = await run("server", route, examples);
     expect(problems).toEqual([]);

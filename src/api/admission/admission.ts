@@ -37,16 +37,16 @@ export interface AdmissionRequest {
    * Store comparisons that the admission decision depends on. They are added to the write's transaction. If a
    * comparison fails, admission runs again, so plugins must be idempotent.
    */
-  readonly conditions: Compare[];
+  readonly storeComparisons: Compare[];
   /** Warnings for the client. Duplicates are removed later. */
   readonly warnings: string[];
   /** Annotations for the audit log, keyed by "DOMAIN/KEY". */
   readonly auditAnnotations: Map<string, string>;
   /**
-   * A plugin sets `wanted` to request a second pass of all `mutate` steps, so that other plugins see its change.
-   * `again` is true during the second pass.
+   * A plugin sets `isRequested` to request a second pass of all `mutate` steps, so that other plugins see its change.
+   * `isSecondPass` is true during the second pass.
    */
-  readonly reinvocation: { wanted: boolean; again: boolean };
+  readonly reinvocation: { isRequested: boolean; isSecondPass: boolean };
 }
 
 /**
@@ -59,15 +59,15 @@ export interface AdmissionPlugin {
   validate?(request: AdmissionRequest): void | Promise<void>;
 }
 
-type PrefilledField = "identity" | "namespace" | "warnings" | "auditAnnotations" | "conditions" | "reinvocation";
+type PrefilledField = "identity" | "namespace" | "warnings" | "auditAnnotations" | "storeComparisons" | "reinvocation";
 
 /** Builds an AdmissionRequest for the given user and namespace. */
 export function admissionRequest(
   { identity, namespace, auditAnnotations = new Map() }: AdmissionSubject,
   fields: Omit<AdmissionRequest, PrefilledField> & Partial<Pick<AdmissionRequest, "warnings">>,
 ): AdmissionRequest {
-  const reinvocation = { wanted: false, again: false };
-  return { warnings: [], ...fields, identity, namespace, auditAnnotations, conditions: [], reinvocation };
+  const reinvocation = { isRequested: false, isSecondPass: false };
+  return { warnings: [], ...fields, identity, namespace, auditAnnotations, storeComparisons: [], reinvocation };
 }
 
 interface AdmissionSubject {
@@ -78,8 +78,8 @@ interface AdmissionSubject {
 
 export async function mutate(plugins: readonly AdmissionPlugin[], request: AdmissionRequest): Promise<void> {
   await mutateOnce(plugins, request);
-  if (!request.reinvocation.wanted) return;
-  request.reinvocation.again = true;
+  if (!request.reinvocation.isRequested) return;
+  request.reinvocation.isSecondPass = true;
   await mutateOnce(plugins, request);
 }
 

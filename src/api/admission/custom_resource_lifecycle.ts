@@ -16,7 +16,7 @@ export class CustomResourceLifecycle implements AdmissionPlugin {
     this.#storage = storage;
   }
 
-  async validate({ kind, operation, subresource, conditions }: AdmissionRequest): Promise<void> {
+  async validate({ kind, operation, subresource, storeComparisons }: AdmissionRequest): Promise<void> {
     if (kind.custom === undefined || kind.custom.builtIn || operation !== "CREATE" || subresource !== undefined) return;
     const key = objectKey(customResourceDefinitionKind, undefined, kind.custom.definition);
     const entry = await this.#storage.get(key);
@@ -28,6 +28,6 @@ export class CustomResourceLifecycle implements AdmissionPlugin {
         "create not allowed while custom resource definition is terminating",
         { group: kind.group, kind: kind.plural },
       );
-    conditions.push({ key: keyBytes(key), target: "mod", result: "=", operand: entry.modRevision });
+    storeComparisons.push({ key: keyBytes(key), target: "mod", result: "=", operand: entry.modRevision });
   }
 }

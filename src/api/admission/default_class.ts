@@ -5,22 +5,22 @@ import type { AdmissionPlugin, AdmissionRequest } from "./admission.ts";
 
 /** Describes how a resource refers to its class, and how a class is marked as the default. */
 export interface DefaultClassConfig {
-  readonly plugin: string;
+  readonly pluginName: string;
   /** The resource as "PLURAL.GROUP", such as "persistentvolumeclaims." or "ingresses.networking.k8s.io". */
   readonly resource: string;
   /** The spec field that holds the class name. */
-  readonly field: string;
+  readonly classNameField: string;
   /** The legacy annotation for the class name. */
-  readonly annotation: string;
+  readonly legacyAnnotation: string;
   /** The annotations that mark a class as the default when set to "true". */
   readonly defaultAnnotations: readonly string[];
 }
 
 export const defaultStorageClassConfig: DefaultClassConfig = {
-  plugin: "DefaultStorageClass",
+  pluginName: "DefaultStorageClass",
   resource: "persistentvolumeclaims.",
-  field: "storageClassName",
-  annotation: "volume.beta.kubernetes.io/storage-class",
+  classNameField: "storageClassName",
+  legacyAnnotation: "volume.beta.kubernetes.io/storage-class",
   defaultAnnotations: [
     "storageclass.kubernetes.io/is-default-class",
     "storageclass.beta.kubernetes.io/is-default-class",
@@ -28,10 +28,10 @@ export const defaultStorageClassConfig: DefaultClassConfig = {
 };
 
 export const defaultIngressClassConfig: DefaultClassConfig = {
-  plugin: "DefaultIngressClass",
+  pluginName: "DefaultIngressClass",
   resource: "ingresses.networking.k8s.io",
-  field: "ingressClassName",
-  annotation: "kubernetes.io/ingress.class",
+  classNameField: "ingressClassName",
+  legacyAnnotation: "kubernetes.io/ingress.class",
   defaultAnnotations: ["ingressclass.kubernetes.io/is-default-class"],
 };
 
@@ -45,23 +45,29 @@ export class DefaultClass implements AdmissionPlugin {
   readonly #classes: WatchedObjects;
 
   constructor(config: DefaultClassConfig, classes: WatchedObjects) {
-    this.name = config.plugin;
+    this.name = config.pluginName;
     this.#config = config;
     this.#classes = classes;
   }
 
   mutate({ kind, operation, subresource, object }: AdmissionRequest): void | Promise<void> {
-    const { resource, field, annotation } = this.#config;
+    const { resource, classNameField, legacyAnnotation } = this.#config;
     if (operation !== "CREATE" || subresource !== undefined || `${kind.plural}.${kind.group}` !== resource) return;
     const spec = object?.spec;
     // An empty name explicitly requests no class.
-    if (!isRecord(spec) || spec[field] !== undefined || object?.metadata.annotations?.[annotation] !== undefined)
+    if (
+      !isRecord(spec) ||
+      spec[classNameField] !== undefined ||
+      object?.metadata.annotations?.[legacyAnnotation] !== undefined
+    )
       return;
     const setDefaultClass = () => {
-      const [first] = [...this.#classes.in().values()].filter((each) => this.#isDefault(each)).sort(newestFirst);
-      if (first !== undefined) spec[field] = first.metadata.name;
+      const [defaultClass] = [...this.#classes.byName().values()]
+        .filter((each) => this.#isDefault(each))
+        .sort(newestFirst);
+      if (defaultClass !== undefined) spec[classNameField] = defaultClass.metadata.name;
     };
-    const loading = this.#classes.ready();
+    const loading = this.#classes.ensureLoaded();
     return loading ? loading.then(setDefaultClass) : setDefaultClass();
   }
 

@@ -9,7 +9,7 @@ import type { DeviceSelector } from "./device_selectors.ts";
  * because Wherry does not allocate devices.
  */
 const environment = new Environment({
-  bindings: true,
+  allowsBind: true,
   variables: new Map([
     [
       "device",

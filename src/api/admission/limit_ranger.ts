@@ -10,7 +10,7 @@ import { isRecord } from "../../lib/record.ts";
 import type { WatchedObjects } from "../registry/watch/watched_objects.ts";
 import { type AdmissionPlugin, type AdmissionRequest, admissionForbidden } from "./admission.ts";
 
-const annotation = "kubernetes.io/limit-ranger";
+const limitRangerAnnotation = "kubernetes.io/limit-ranger";
 
 /** Applies the namespace's LimitRanges: sets default container resources, and enforces the limits on pods and PVCs. */
 export class LimitRanger implements AdmissionPlugin {
@@ -32,7 +32,7 @@ export class LimitRanger implements AdmissionPlugin {
       object.spec = pod.spec;
       object.metadata.annotations = {
         ...object.metadata.annotations,
-        [annotation]: `LimitRanger plugin set: ${defaultsApplied.join("; ")}`,
+        [limitRangerAnnotation]: `LimitRanger plugin set: ${defaultsApplied.join("; ")}`,
       };
     });
   }
@@ -47,9 +47,9 @@ export class LimitRanger implements AdmissionPlugin {
   }
 
   #forEachLimitRange({ namespace }: AdmissionRequest, check: (limitRange: LimitRange) => void): void | Promise<void> {
-    const loading = this.#limitRanges.ready();
+    const loading = this.#limitRanges.ensureLoaded();
     const checkAll = () => {
-      const limitRanges = this.#limitRanges.in(namespace);
+      const limitRanges = this.#limitRanges.byName(namespace);
       if (limitRanges.size === 0) return;
       for (const [, object] of [...limitRanges].sort(([a], [b]) => (a < b ? -1 : 1)))
         check(checkObject(limitRangeKind, object).object);

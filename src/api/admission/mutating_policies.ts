@@ -27,16 +27,16 @@ export class MutatingPolicies implements AdmissionPlugin {
 
   mutate(request: AdmissionRequest): void | Promise<void> {
     if (isExempt(request) || request.operation === "DELETE") return;
-    const loading = this.#source.ready();
+    const loading = this.#source.ensureLoaded();
     if (loading) return loading.then(() => this.#mutate(request));
     if (this.#source.boundPolicies().length > 0) return this.#mutate(request);
   }
 
   async #mutate(request: AdmissionRequest): Promise<void> {
-    const hooks = this.#source.boundPolicies();
-    if (hooks.length === 0) return;
+    const boundPolicies = this.#source.boundPolicies();
+    if (boundPolicies.length === 0) return;
     this.#module ??= import("./policies/mutate_object.ts");
     const { mutateObject } = await this.#module;
-    await mutateObject(hooks, request, this.#options, this.#reinvocation);
+    await mutateObject(boundPolicies, request, this.#options, this.#reinvocation);
   }
 }

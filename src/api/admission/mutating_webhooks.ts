@@ -19,7 +19,7 @@ export class MutatingWebhooks implements AdmissionPlugin {
   readonly name = "MutatingAdmissionWebhook";
   readonly #source: WebhookSource<MutatingWebhook>;
   readonly #webhooks: Webhooks;
-  readonly #rounds = new ReinvocationState<Hook>();
+  readonly #reinvocation = new ReinvocationState<Hook>();
 
   constructor(source: WebhookSource<MutatingWebhook>, webhooks: Webhooks) {
     this.#source = source;
@@ -28,21 +28,22 @@ export class MutatingWebhooks implements AdmissionPlugin {
 
   mutate(request: AdmissionRequest): void | Promise<void> {
     if (isExempt(request)) return;
-    const loading = this.#source.ready();
+    const loading = this.#source.ensureLoaded();
     if (loading) return loading.then(() => this.#callAll(request));
     if (this.#source.hooks().length > 0) return this.#callAll(request);
   }
 
   async #callAll(request: AdmissionRequest): Promise<void> {
-    const round = this.#rounds.begin(request);
+    const round = this.#reinvocation.begin(request);
     for (const [index, hook] of this.#source.hooks().entries()) {
-      if (!round.isDue(hook)) continue;
+      if (!round.shouldRun(hook)) continue;
       const convertedRequest = await this.#webhooks.match(hook, request);
       if (convertedRequest === undefined) continue;
       const verdict = await this.#webhooks.call(hook, convertedRequest, true);
-      const keySuffix = `round_${request.reinvocation.again ? 1 : 0}_index_${index}`;
+      const keySuffix = `round_${request.reinvocation.isSecondPass ? 1 : 0}_index_${index}`;
       const changed =
-        verdict?.patch !== undefined && (await this.#patch(hook, request, convertedRequest, verdict.patch, keySuffix));
+        verdict?.patch !== undefined &&
+        (await this.#applyPatch(hook, request, convertedRequest, verdict.patch, keySuffix));
       annotate(request, hook, keySuffix, verdict === undefined, changed);
       round.recordCall(hook, changed, hook.webhook.reinvocationPolicy);
     }
@@ -50,7 +51,7 @@ export class MutatingWebhooks implements AdmissionPlugin {
   }
 
   /** Applies a webhook's patch. Resolves to true if it changed the object. */
-  async #patch(
+  async #applyPatch(
     { configuration, webhook }: Hook<MutatingWebhook>,
     request: AdmissionRequest,
     convertedRequest: AdmissionRequest,

@@ -33,7 +33,7 @@ export class NamespaceLifecycle implements AdmissionPlugin {
     const key = objectKey(namespaces, undefined, namespace);
     const entry = await this.#storage.get(key);
     if (entry === undefined) throw notFound(namespaces, namespace);
-    request.conditions.push({ key: keyBytes(key), target: "mod", result: "=", operand: entry.modRevision });
+    request.storeComparisons.push({ key: keyBytes(key), target: "mod", result: "=", operand: entry.modRevision });
     if (entry.object.metadata.deletionTimestamp === undefined) return;
     throw admissionForbidden(
       request,

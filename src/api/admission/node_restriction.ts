@@ -28,13 +28,13 @@ export class NodeRestriction implements AdmissionPlugin {
   validate(request: AdmissionRequest): void {
     const node = nodeNameOf(request.identity);
     if (node === undefined) return;
-    const problem = this.#problem(node, request);
+    const problem = this.#findProblem(node, request);
     if (problem === undefined) return;
     const { group, plural } = request.kind;
     throw forbiddenObject({ group, resource: plural }, request.name, problem);
   }
 
-  #problem(node: string, request: AdmissionRequest): string | undefined {
+  #findProblem(node: string, request: AdmissionRequest): string | undefined {
     const { kind, subresource, name, operation } = request;
     const quotedNode = JSON.stringify(node);
     switch (`${kind.group}/${kind.plural}`) {
@@ -67,11 +67,11 @@ export class NodeRestriction implements AdmissionPlugin {
 
   #podProblem(quotedNode: string, node: string, request: AdmissionRequest): string | undefined {
     const { operation, subresource, namespace = "", name, object, old } = request;
-    const isOwn = this.#index.nodeOf(namespace, name) === node;
+    const isOwnPod = this.#index.nodeOf(namespace, name) === node;
     if (subresource === "eviction")
-      return isOwn ? undefined : `node ${node} can only evict pods with spec.nodeName set to itself`;
+      return isOwnPod ? undefined : `node ${node} can only evict pods with spec.nodeName set to itself`;
     if (subresource === "status") {
-      if (!isOwn) return `node ${quotedNode} can only update pod status for pods with spec.nodeName set to itself`;
+      if (!isOwnPod) return `node ${quotedNode} can only update pod status for pods with spec.nodeName set to itself`;
       return equalJson(object?.metadata.labels, old?.metadata.labels)
         ? undefined
         : `node ${quotedNode} cannot update labels through pod status`;
@@ -79,7 +79,7 @@ export class NodeRestriction implements AdmissionPlugin {
     if (subresource !== undefined)
       return `unexpected pod subresource "${subresource}", only 'status' and 'eviction' are allowed`;
     if (operation === "DELETE")
-      return isOwn ? undefined : `node ${quotedNode} can only delete pods with spec.nodeName set to itself`;
+      return isOwnPod ? undefined : `node ${quotedNode} can only delete pods with spec.nodeName set to itself`;
     if (operation !== "CREATE")
       return `unexpected operation "${operation}", node ${quotedNode} can only create and delete mirror pods`;
     return newPodProblem(quotedNode, node, object as DeepReadonly<Pod>);

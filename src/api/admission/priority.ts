@@ -18,7 +18,7 @@ export class Priority implements AdmissionPlugin {
 
   mutate(request: AdmissionRequest): void | Promise<void> {
     if (newPodSpec(request) === undefined) return;
-    const loading = this.#classes.ready();
+    const loading = this.#classes.ensureLoaded();
     return loading ? loading.then(() => this.#setPriority(request)) : this.#setPriority(request);
   }
 
@@ -32,7 +32,7 @@ export class Priority implements AdmissionPlugin {
       const message = `PriorityClass ${other.metadata?.name} is already marked as default. Only one default can exist`;
       throw admissionForbidden(request, message);
     };
-    const loading = this.#classes.ready();
+    const loading = this.#classes.ensureLoaded();
     return loading ? loading.then(check) : check();
   }
 
@@ -56,7 +56,7 @@ export class Priority implements AdmissionPlugin {
   }
 
   #classOf(request: AdmissionRequest, className: string): typeof defaultPriority {
-    const classes = this.#classes.in();
+    const classes = this.#classes.byName();
     if (className === "" && classes.size === 0) return defaultPriority;
     // If there are several default classes, the lowest priority wins.
     const priorityClass =
@@ -73,6 +73,6 @@ export class Priority implements AdmissionPlugin {
   }
 
   #allClasses(): PriorityClass[] {
-    return [...this.#classes.in().values()].map((object) => checkObject(priorityClassKind, object).object);
+    return [...this.#classes.byName().values()].map((object) => checkObject(priorityClassKind, object).object);
   }
 }

@@ -11,7 +11,7 @@ beforeAll(async () => {
 afterAll(() => server.stop());
 beforeEach(async () => {
   server.requests.length = 0;
-  cluster = await server.cluster();
+  cluster = await server.startCluster();
 });
 
 const rule = { operations: ["*"], apiGroups: ["events.k8s.io"], apiVersions: ["v1"], resources: ["events"] };

@@ -42,13 +42,13 @@ export class RuntimeClassAdmission implements AdmissionPlugin {
       if (missingTolerations.length > 0)
         spec.tolerations = [...(spec.tolerations ?? []), ...structuredClone(missingTolerations)];
     };
-    const loading = this.#classes.ready();
+    const loading = this.#classes.ensureLoaded();
     return loading ? loading.then(apply) : apply();
   }
 
   #classOf(request: AdmissionRequest, name: string | undefined): RuntimeClass | undefined {
     if (!name) return undefined;
-    const found = this.#classes.in().get(name);
+    const found = this.#classes.byName().get(name);
     if (found === undefined)
       throw admissionForbidden(request, `pod rejected: RuntimeClass ${JSON.stringify(name)} not found`);
     return checkObject(runtimeClassKind, found).object;

@@ -44,14 +44,14 @@ export class ClaimResize implements AdmissionPlugin {
       throw admissionForbidden(request, "Only bound persistent volume claims can be expanded");
     const check = () => {
       const name = classOf(object);
-      const allowed = name !== "" && name === classOf(old) && this.#classes.in().get(name)?.allowVolumeExpansion;
+      const allowed = name !== "" && name === classOf(old) && this.#classes.byName().get(name)?.allowVolumeExpansion;
       if (!allowed)
         throw admissionForbidden(
           request,
           "only dynamically provisioned pvc can be resized and the storageclass that provisions the pvc must support resize",
         );
     };
-    const loading = this.#classes.ready();
+    const loading = this.#classes.ensureLoaded();
     return loading ? loading.then(check) : check();
   }
 }

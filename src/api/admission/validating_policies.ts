@@ -25,7 +25,7 @@ export class ValidatingPolicies implements AdmissionPlugin {
 
   validate(request: AdmissionRequest): void | Promise<void> {
     if (isExempt(request)) return;
-    const loading = this.#source.ready();
+    const loading = this.#source.ensureLoaded();
     if (loading) return loading.then(() => this.#enforce(request));
     if (this.#source.boundPolicies().length > 0) return this.#enforce(request);
   }

@@ -17,7 +17,7 @@ export class ValidatingWebhooks implements AdmissionPlugin {
 
   validate(request: AdmissionRequest): void | Promise<void> {
     if (isExempt(request)) return;
-    const loading = this.#source.ready();
+    const loading = this.#source.ensureLoaded();
     if (loading) return loading.then(() => this.#callAll(request));
     if (this.#source.hooks().length > 0) return this.#callAll(request);
   }

@@ -18,7 +18,7 @@ export class WebhookServer {
   readonly requests: Fields[] = [];
   respond: WebhookResponder = () => ({ allowed: true });
   /** If set, replaces the entire HTTP response. */
-  raw: ((review: Fields) => Response | Promise<Response>) | undefined;
+  respondRaw: ((review: Fields) => Response | Promise<Response>) | undefined;
 
   private constructor(listening: Listening, caPem: string) {
     this.#listening = listening;
@@ -51,7 +51,7 @@ export class WebhookServer {
     const admissionRequest = valueAt(review, "request");
     if (!isRecord(review) || !isRecord(admissionRequest)) return new Response("no review", { status: 400 });
     this.requests.push(admissionRequest);
-    if (this.raw) return this.raw(review);
+    if (this.respondRaw) return this.respondRaw(review);
     const response = {
       uid: admissionRequest.uid,
       ...(await this.respond(admissionRequest, new URL(request.url).pathname)),
@@ -66,7 +66,7 @@ export class WebhookServer {
   }
 
   /** Starts a test cluster that contains the Service default/hook. */
-  async cluster(clock: Clock = realClock): Promise<TestCluster> {
+  async startCluster(clock: Clock = realClock): Promise<TestCluster> {
     const cluster = await TestCluster.started({ httpClient: this.httpClient, clock });
     await cluster.create("services", {
       metadata: { name: "hook" },

@@ -16,23 +16,23 @@ export class WebhookSource<Webhook extends MutatingWebhook | ValidatingWebhook> 
   readonly #kind: Kind<KubeObject & { webhooks?: Webhook[] | undefined }>;
   readonly #configurations: WatchedObjects;
   #hooks: readonly Hook<Webhook>[] = [];
-  #version = -1;
+  #cachedVersion = -1;
 
   constructor(storage: ObjectStorage, hub: WatchHub, kind: Kind<KubeObject & { webhooks?: Webhook[] | undefined }>) {
     this.#kind = kind;
     this.#configurations = new WatchedObjects(storage, hub, kind);
   }
 
-  ready(): Promise<void> | undefined {
-    return this.#configurations.ready();
+  ensureLoaded(): Promise<void> | undefined {
+    return this.#configurations.ensureLoaded();
   }
 
-  /** Returns all webhooks in call order. The result is cached until a configuration changes. Call `ready` first. */
+  /** Returns all webhooks in call order. The result is cached until a configuration changes. Call `ensureLoaded` first. */
   hooks(): readonly Hook<Webhook>[] {
     const { version } = this.#configurations;
-    if (version === this.#version) return this.#hooks;
-    this.#version = version;
-    const configurations = [...this.#configurations.in()].sort(([a], [b]) => (a < b ? -1 : 1));
+    if (version === this.#cachedVersion) return this.#hooks;
+    this.#cachedVersion = version;
+    const configurations = [...this.#configurations.byName()].sort(([a], [b]) => (a < b ? -1 : 1));
     this.#hooks = configurations.flatMap(([configuration, object]) =>
       (checkObject(this.#kind, object).object.webhooks ?? []).map((webhook) => ({ configuration, webhook })),
     );

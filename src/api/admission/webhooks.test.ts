@@ -13,8 +13,8 @@ afterAll(() => server.stop());
 beforeEach(async () => {
   server.requests.length = 0;
   server.respond = () => ({ allowed: true });
-  server.raw = undefined;
-  cluster = await server.cluster();
+  server.respondRaw = undefined;
+  cluster = await server.startCluster();
 });
 
 const configure = (kind: "mutating" | "validating", ...webhooks: object[]) =>
@@ -175,8 +175,8 @@ describe("a webhook that fails", () => {
     });
 
   test("follows its failurePolicy if it times out", async () => {
-    cluster = await server.cluster(fastClock(20));
-    server.raw = () => new Promise<Response>(() => undefined);
+    cluster = await server.startCluster(fastClock(20));
+    server.respondRaw = () => new Promise<Response>(() => undefined);
     await configure("validating", server.webhook("slow", { timeoutSeconds: 1 }));
     expect((await rejectionOf(create("a"))).message).toEndWith(
       'Post "https://hook.default.svc:443/slow?timeout=1s": context deadline exceeded',
@@ -211,7 +211,7 @@ describe("a webhook that fails", () => {
   ];
   for (const [what, respondWith, text] of responses)
     test(`blocks the request if its response ${what}`, async () => {
-      server.raw = respondWith;
+      server.respondRaw = respondWith;
       await configure("validating", server.webhook("odd"));
       expect((await rejectionOf(create("a"))).message).toContain(text);
     });

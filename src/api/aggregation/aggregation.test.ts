@@ -16,7 +16,7 @@ import type { Observed } from "../../kinds/kind.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import { testServer } from "../http/http.test_support.ts";
 import { Aggregator } from "./aggregator.ts";
-import { checkExtensionServer, readExtension } from "./extension_server.ts";
+import { checkExtensionServer, fetchExtensionJson } from "./extension_server.ts";
 
 const resourceList = {
   kind: "APIResourceList",
@@ -244,7 +244,7 @@ test("a request times out if the response body stalls", async () => {
   const { extensions } = serverWith();
   const schedule: typeof realClock.schedule = (delayMs, callback) => realClock.schedule(delayMs / 10, callback);
   const withShortTimeouts = { ...extensions, clock: { ...realClock, schedule } };
-  await expect(readExtension(withShortTimeouts, apiService(), "/stalls")).rejects.toThrow();
+  await expect(fetchExtensionJson(withShortTimeouts, apiService(), "/stalls")).rejects.toThrow();
 });
 
 test("the Available condition requires a certificate that the CA bundle signed for the Service name", async () => {

@@ -7,7 +7,7 @@ import type { Identity } from "../core.ts";
 import { arrayAt, recordAt, stringAt } from "../http/codec/json_value.ts";
 import { type AggregatedDefinitions, definitionsOfVersion } from "../http/openapi/v2_aggregated.ts";
 import { jsonResponse } from "../http/respond.ts";
-import { type ExtensionOptions, proxyToExtension, readExtension } from "./extension_server.ts";
+import { type ExtensionOptions, fetchExtensionJson, proxyToExtension } from "./extension_server.ts";
 
 export interface AggregatorOptions extends ExtensionOptions {
   /** Returns all current APIServices, including local ones. */
@@ -24,7 +24,7 @@ interface CachedDocument {
   readonly fetchedAt: number;
   /** The Available condition's lastTransitionTime. If it changes, the document is fetched again immediately. */
   readonly availableSince: string | undefined;
-  readonly pending: Promise<unknown>;
+  readonly valuePromise: Promise<unknown>;
   /** The last successfully fetched value. */
   lastValue: unknown;
 }
@@ -101,7 +101,7 @@ export class Aggregator {
     await Promise.all(
       externalServices.map(async (apiService) => {
         const path = `apis/${apiService.spec.group}/${apiService.spec.version}`;
-        const found = recordAt((await this.#document(apiService, "/openapi/v3")).value, "paths")[path];
+        const found = recordAt((await this.#fetchDocument(apiService, "/openapi/v3")).value, "paths")[path];
         if (found !== undefined) paths[path] = found;
       }),
     );
@@ -115,14 +115,14 @@ export class Aggregator {
         const { group = "", version = "" } = apiService.spec;
         // Cache only the definitions, because the full document may take megabytes.
         const read = (document: unknown) => definitionsOfVersion(document, group, version);
-        return (await this.#document(apiService, "/openapi/v2", read)).value;
+        return (await this.#fetchDocument(apiService, "/openapi/v2", read)).value;
       }),
     );
     return found.flatMap((definitions) => (isRecord(definitions) ? [definitions] : []));
   }
 
   /** The APIService that serves the OpenAPI v3 document "apis/GROUP/VERSION". */
-  findDocument(path: string): Observed<APIService> | undefined {
+  findByDocumentPath(path: string): Observed<APIService> | undefined {
     const [root, group = "", version = "", ...more] = path.split("/");
     return root === "apis" && more.length === 0 ? this.find(group, version) : undefined;
   }
@@ -138,13 +138,13 @@ export class Aggregator {
    */
   async #discoveryEntry(apiService: Observed<APIService>): Promise<[Observed<APIService>, unknown]> {
     const { group = "", version = "" } = apiService.spec;
-    const { value, isFresh } = await this.#document(apiService, `/apis/${group}/${version}`);
+    const { value, isFresh } = await this.#fetchDocument(apiService, `/apis/${group}/${version}`);
     const resources = aggregatedResources(group, version, arrayAt(value, "resources"));
     return [apiService, { version, resources, freshness: isFresh ? "Current" : "Stale" }];
   }
 
   /** Fetches a document through the cache. `read` extracts the part to cache. */
-  async #document(
+  async #fetchDocument(
     apiService: Observed<APIService>,
     path: string,
     read: (document: unknown) => unknown = (document) => document,
@@ -160,14 +160,14 @@ export class Aggregator {
       cached = {
         fetchedAt: now,
         availableSince,
-        pending: readExtension(this.#options, apiService, path).then(read),
+        valuePromise: fetchExtensionJson(this.#options, apiService, path).then(read),
         lastValue: cached?.lastValue,
       };
-      cached.pending.catch(() => undefined);
+      cached.valuePromise.catch(() => undefined);
       this.#documents.set(key, cached);
     }
     try {
-      cached.lastValue = await cached.pending;
+      cached.lastValue = await cached.valuePromise;
       return { value: cached.lastValue, isFresh: true };
     } catch {
       // The APIService's Available condition reports the cause.

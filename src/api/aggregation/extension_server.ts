@@ -58,7 +58,7 @@ export async function proxyToExtension(
     url: `${origin}${url.pathname}${url.search}`,
     tls,
     clientAddress,
-    identity: identityHeaders(identity),
+    identityHeaders: identityHeaders(identity),
   });
 }
 
@@ -66,7 +66,7 @@ export async function proxyToExtension(
  * Fetches JSON from the extension server. Throws on a timeout. If the server responds with an error, throws its Status
  * as a StatusError.
  */
-export async function readExtension(
+export async function fetchExtensionJson(
   options: ExtensionOptions,
   apiService: Observed<APIService>,
   path: string,

@@ -43,7 +43,7 @@ export class Audit {
       objectRef: "path" in attributes ? undefined : objectRefOf(attributes, ctx),
       requestReceivedTimestamp: rfc3339Micro(clock.now()),
     });
-    ctx.core = record.recording(core);
+    ctx.auditedCore = record.wrapCore(core);
     record.emit("RequestReceived");
     return record;
   }
@@ -64,7 +64,7 @@ export class AuditRecord {
   }
 
   /** Wraps the API core so that it records the request and response objects, if the audit level includes them. */
-  recording(core: ApiCore): ApiCore {
+  wrapCore(core: ApiCore): ApiCore {
     return {
       watch: (request, signal) => core.watch(request, signal),
       connect: (request) => core.connect({ ...request, auditAnnotations: this.#annotations }),
@@ -73,8 +73,8 @@ export class AuditRecord {
         if (request.body !== undefined && this.#decision.level !== "Metadata")
           this.#event.requestObject = this.#snapshot(request.body);
         const recordsResponse = this.#decision.level === "RequestResponse";
-        const byPages = request.byPages === true && !recordsResponse;
-        const response = await core.call({ ...request, byPages, auditAnnotations: this.#annotations });
+        const allowsStreaming = request.allowsStreaming === true && !recordsResponse;
+        const response = await core.call({ ...request, allowsStreaming, auditAnnotations: this.#annotations });
         if (recordsResponse) this.#event.responseObject = this.#snapshot(response.object);
         return response;
       },
@@ -82,7 +82,7 @@ export class AuditRecord {
   }
 
   /** Records the response status. A stream may last for hours, so it also gets a ResponseStarted event. */
-  responded(code: number, isStream = false): void {
+  recordResponse(code: number, isStream = false): void {
     this.#event.responseStatus = { metadata: {}, code };
     // A webhook's patch reveals object contents, so the Metadata level omits it.
     const loggedAnnotations = [...this.#annotations].filter(
@@ -95,16 +95,16 @@ export class AuditRecord {
     if (isStream) this.emit("ResponseStarted");
   }
 
-  failed(error: unknown): void {
+  recordFailure(error: unknown): void {
     const status = error instanceof StatusError ? error : undefined;
     const { message, reason, details, code = 500 } = status?.toStatus() ?? {};
-    this.responded(code);
+    this.recordResponse(code);
     this.#event.responseStatus = { metadata: {}, status: "Failure", message, reason, details, code };
     this.emit("ResponseComplete");
   }
 
   /** Emits the ResponseComplete event. Call it once the response has been written. */
-  written(): void {
+  complete(): void {
     this.emit("ResponseComplete");
   }
 

@@ -39,5 +39,5 @@ test("a stalled disk does not block writers, and lines beyond the buffer are dro
   disk.open = () => new Promise(() => undefined);
   const file = open(disk, new VirtualClock());
   for (let at = 0; at < 20; at++) file.write("x".repeat(1 << 20));
-  expect(file.lost).toBe(4);
+  expect(file.droppedLineCount).toBe(4);
 });

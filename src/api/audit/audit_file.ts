@@ -28,14 +28,14 @@ export class AuditFile {
   #bufferedBytes = 0;
   #droppedLines = 0;
   #file: { readonly file: DiskFile; size: number } | undefined;
-  #writing: Promise<void> | undefined;
+  #pendingWrite: Promise<void> | undefined;
 
   constructor(options: AuditFileOptions) {
     this.#options = options;
   }
 
   /** The number of dropped lines. */
-  get lost(): number {
+  get droppedLineCount(): number {
     return this.#droppedLines;
   }
 
@@ -49,11 +49,11 @@ export class AuditFile {
     }
     this.#bufferedLines.push(line);
     this.#bufferedBytes += line.length;
-    this.#writing ??= this.#drain();
+    this.#pendingWrite ??= this.#drain();
   }
 
   async close(): Promise<void> {
-    await this.#writing;
+    await this.#pendingWrite;
     await this.#file?.file.close();
     this.#file = undefined;
   }
@@ -76,7 +76,7 @@ export class AuditFile {
       }
       this.#bufferedBytes = this.#bufferedLines.reduce((sum, line) => sum + line.length, 0);
     }
-    this.#writing = undefined;
+    this.#pendingWrite = undefined;
   }
 
   async #append(bytes: Uint8Array): Promise<void> {

@@ -1,7 +1,7 @@
 import type { Procedures } from "../registry/registry.ts";
 import type { ObjectStorage } from "../registry/storage/object_storage.ts";
 import { reviewProcedures } from "../reviews.ts";
-import { BearerTokens, type KnownToken, type TokenVerifier } from "./bearer_tokens.ts";
+import { BearerTokens, type StaticToken, type TokenVerifier } from "./bearer_tokens.ts";
 import { BootstrapTokens } from "./bootstrap_tokens.ts";
 import { ObjectReader } from "./object_reader.ts";
 import { ServerTokens } from "./server_tokens.ts";
@@ -14,14 +14,14 @@ export interface AuthenticationOptions {
    * The issuer and default audience of ServiceAccount tokens, such as "https://kubernetes.default.svc.cluster.local".
    */
   readonly issuer: string;
-  readonly knownTokens: () => readonly KnownToken[];
+  readonly staticTokens: () => readonly StaticToken[];
   /** Verifiers for tokens from external issuers. */
   readonly verifiers?: readonly TokenVerifier[];
   /**
    * Whether the named server still runs an older Wherry release, which authenticates to other servers with a token.
    * Default: always false.
    */
-  readonly isEarlierServer?: (name: string) => Promise<boolean>;
+  readonly runsOlderRelease?: (name: string) => Promise<boolean>;
 }
 
 /**
@@ -31,31 +31,31 @@ export interface AuthenticationOptions {
 export interface Authentication {
   readonly issuer: string;
   readonly tokens: BearerTokens;
-  readonly accounts: ServiceAccountTokens;
+  readonly serviceAccountTokens: ServiceAccountTokens;
   readonly keys: SigningKeys;
   readonly procedures: Procedures;
   stop(): void;
 }
 
 export function createAuthentication(
-  { issuer, knownTokens, verifiers = [], isEarlierServer = async () => false }: AuthenticationOptions,
+  { issuer, staticTokens, verifiers = [], runsOlderRelease = async () => false }: AuthenticationOptions,
   { storage, ...options }: SigningKeysOptions & { readonly storage: ObjectStorage },
 ): Authentication {
   const { clock, random } = options;
   const objects = new ObjectReader(storage);
   const keys = new SigningKeys(options);
-  const accounts = new ServiceAccountTokens({ keys, objects, issuer, clock, random });
-  const servers = new ServerTokens(keys, clock, isEarlierServer);
+  const serviceAccountTokens = new ServiceAccountTokens({ keys, objects, issuer, clock, random });
+  const servers = new ServerTokens(keys, clock, runsOlderRelease);
   const audiences = [issuer];
   const tokens = new BearerTokens({
-    known: knownTokens,
-    verifiers: [accounts, servers, new BootstrapTokens(objects, clock), ...verifiers],
+    staticTokens,
+    verifiers: [serviceAccountTokens, servers, new BootstrapTokens(objects, clock), ...verifiers],
     audiences,
     clock,
   });
   const procedures = new Map([
     ...reviewProcedures(tokens),
-    ["serviceaccounts./token", requestToken({ tokens: accounts, objects, audiences })] as const,
+    ["serviceaccounts./token", requestToken({ tokens: serviceAccountTokens, objects, audiences })] as const,
   ]);
-  return { issuer, tokens, accounts, keys, procedures, stop: () => keys.stop() };
+  return { issuer, tokens, serviceAccountTokens, keys, procedures, stop: () => keys.stop() };
 }

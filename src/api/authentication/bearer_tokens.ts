@@ -3,12 +3,12 @@ import type { Clock } from "../../env/clock.ts";
 import type { Identity } from "../core.ts";
 
 /** A static bearer token. Only its hash is kept, so that a heap dump does not reveal it. */
-export interface KnownToken {
+export interface StaticToken {
   readonly sha256: Uint8Array;
   readonly identity: Identity;
 }
 
-export function knownToken(token: string, identity: Identity): KnownToken {
+export function staticToken(token: string, identity: Identity): StaticToken {
   return { sha256: digest(token), identity };
 }
 
@@ -46,7 +46,7 @@ const maxCachedTokens = 4096;
 
 export interface BearerTokensOptions {
   /** Static tokens, such as the administrator's. */
-  readonly known: () => readonly KnownToken[];
+  readonly staticTokens: () => readonly StaticToken[];
   readonly verifiers: readonly TokenVerifier[];
   /** The audiences of this API server. */
   readonly audiences: readonly string[];
@@ -56,7 +56,7 @@ export interface BearerTokensOptions {
 /** Authenticates all types of bearer tokens. Recently verified tokens are looked up synchronously by their hash. */
 export class BearerTokens {
   readonly #options: BearerTokensOptions;
-  readonly #cache = new Map<string, { readonly identity: Identity; readonly untilMs: number }>();
+  readonly #cache = new Map<string, { readonly identity: Identity; readonly expiresAtMs: number }>();
 
   constructor(options: BearerTokensOptions) {
     this.#options = options;
@@ -73,7 +73,7 @@ export class BearerTokens {
     if (known) return known;
     const key = hash.toString("base64");
     const cached = this.#cache.get(key);
-    if (cached && cached.untilMs > this.#options.clock.monotonicMs()) return cached.identity;
+    if (cached && cached.expiresAtMs > this.#options.clock.monotonicMs()) return cached.identity;
     return this.#verify(token, this.#options.audiences).then(
       (verified) => verified && this.#addToCache(key, verified.identity),
       (error: unknown) => {
@@ -96,7 +96,7 @@ export class BearerTokens {
 
   #findStaticToken(hash: Uint8Array): Identity | undefined {
     let found: Identity | undefined;
-    for (const known of this.#options.known()) if (timingSafeEqual(hash, known.sha256)) found = known.identity;
+    for (const known of this.#options.staticTokens()) if (timingSafeEqual(hash, known.sha256)) found = known.identity;
     return found && withAuthenticated(found);
   }
 
@@ -110,7 +110,7 @@ export class BearerTokens {
 
   #addToCache(key: string, identity: Identity): Identity {
     this.#cache.delete(key);
-    this.#cache.set(key, { identity, untilMs: this.#options.clock.monotonicMs() + cacheTtlMs });
+    this.#cache.set(key, { identity, expiresAtMs: this.#options.clock.monotonicMs() + cacheTtlMs });
     if (this.#cache.size > maxCachedTokens)
       for (const oldest of this.#cache.keys()) {
         this.#cache.delete(oldest);

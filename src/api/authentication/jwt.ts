@@ -20,22 +20,22 @@ export interface Jwt {
  */
 interface Algorithm {
   readonly hash: string;
-  readonly key: "rsa" | "ec";
+  readonly keyType: "rsa" | "ec";
   /** The curve, as Node names it. */
   readonly curve?: string;
   readonly padding?: number;
 }
 const { RSA_PKCS1_PSS_PADDING: pss } = constants;
 const algorithms: Readonly<Record<string, Algorithm>> = {
-  RS256: { hash: "sha256", key: "rsa" },
-  RS384: { hash: "sha384", key: "rsa" },
-  RS512: { hash: "sha512", key: "rsa" },
-  PS256: { hash: "sha256", key: "rsa", padding: pss },
-  PS384: { hash: "sha384", key: "rsa", padding: pss },
-  PS512: { hash: "sha512", key: "rsa", padding: pss },
-  ES256: { hash: "sha256", key: "ec", curve: "prime256v1" },
-  ES384: { hash: "sha384", key: "ec", curve: "secp384r1" },
-  ES512: { hash: "sha512", key: "ec", curve: "secp521r1" },
+  RS256: { hash: "sha256", keyType: "rsa" },
+  RS384: { hash: "sha384", keyType: "rsa" },
+  RS512: { hash: "sha512", keyType: "rsa" },
+  PS256: { hash: "sha256", keyType: "rsa", padding: pss },
+  PS384: { hash: "sha384", keyType: "rsa", padding: pss },
+  PS512: { hash: "sha512", keyType: "rsa", padding: pss },
+  ES256: { hash: "sha256", keyType: "ec", curve: "prime256v1" },
+  ES384: { hash: "sha384", keyType: "ec", curve: "secp384r1" },
+  ES512: { hash: "sha512", keyType: "ec", curve: "secp521r1" },
 };
 
 const base64url = { alphabet: "base64url", omitPadding: true } as const;
@@ -67,7 +67,7 @@ export function readJwt(token: string): Jwt | undefined {
 export function isSignedBy({ header, signingInput, signature }: Jwt, key: KeyObject): boolean {
   const name = typeof header.alg === "string" && Object.hasOwn(algorithms, header.alg) ? header.alg : "";
   const algorithm = algorithms[name];
-  if (algorithm === undefined || key.asymmetricKeyType !== algorithm.key) return false;
+  if (algorithm === undefined || key.asymmetricKeyType !== algorithm.keyType) return false;
   if (algorithm.curve !== undefined && key.asymmetricKeyDetails?.namedCurve !== algorithm.curve) return false;
   const { padding } = algorithm;
   try {

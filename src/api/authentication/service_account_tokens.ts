@@ -31,7 +31,7 @@ export interface TokenSpec {
   readonly namespace: string;
   readonly account: NameAndUid;
   readonly audiences: readonly string[];
-  readonly seconds: number;
+  readonly expirationSeconds: number;
   /** The time after which the client should have refreshed the token, although it stays valid. */
   readonly warnAfterSeconds?: number;
   readonly pod?: NameAndUid;
@@ -80,7 +80,7 @@ export class ServiceAccountTokens implements TokenVerifier {
     namespace,
     account,
     audiences,
-    seconds,
+    expirationSeconds,
     warnAfterSeconds,
     ...boundObjects
   }: TokenSpec): Promise<string> {
@@ -88,7 +88,7 @@ export class ServiceAccountTokens implements TokenVerifier {
     const now = Math.floor(clock.now() / 1000);
     return this.#sign({
       aud: audiences,
-      exp: now + seconds,
+      exp: now + expirationSeconds,
       iat: now,
       iss: issuer,
       jti: uuid(random),

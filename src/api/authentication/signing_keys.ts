@@ -97,7 +97,7 @@ export class SigningKeys {
   }
 
   /** The public keys for /openid/v1/jwks (RFC 7517). */
-  published(): { readonly keys: readonly JsonWebKey[] } {
+  publicJwks(): { readonly keys: readonly JsonWebKey[] } {
     return {
       keys: this.#keys.map(({ id, publicKey }) => ({
         use: "sig",
@@ -122,7 +122,7 @@ export class SigningKeys {
         const stored = entry && this.#parse(entry);
         const [newest] = stored?.keys ?? [];
         const needsNewKey = newest === undefined || newest.signsFromMs + signingPeriodMs < clock.now();
-        if (needsNewKey) await this.#add(stored, entry?.modRevision ?? 0);
+        if (needsNewKey) await this.#addKey(stored, entry?.modRevision ?? 0);
         else if (stored) {
           this.#keys = stored.keys.map(importKey);
           this.#watchKeys(revision);
@@ -139,15 +139,15 @@ export class SigningKeys {
    * Adds a new signing key. If another server added a key first, the transaction has no effect and the caller reads the
    * other server's key.
    */
-  async #add(stored: StoredKeys | undefined, expectedRevision: number): Promise<void> {
+  async #addKey(stored: StoredKeys | undefined, expectedRevision: number): Promise<void> {
     const { store, clock, random } = this.#options;
     const signsFromMs = clock.now() + (stored === undefined ? 0 : publicationLeadMs);
     const keys: StoredKeys = {
       version: 1,
       keys: [{ signsFromMs, key: generateKey(random) }, ...(stored?.keys ?? [])].slice(0, 100),
     };
-    const plain = new TextEncoder().encode(JSON.stringify(keys));
-    const value = this.#options.cipher?.encrypt(signingKeysStoreKey, plain) ?? plain;
+    const plaintext = new TextEncoder().encode(JSON.stringify(keys));
+    const value = this.#options.cipher?.encrypt(signingKeysStoreKey, plaintext) ?? plaintext;
     await store.txn({
       compare: [{ key: storeKey, target: "mod", result: "=", operand: expectedRevision }],
       success: [{ type: "put", key: storeKey, value }],
@@ -182,9 +182,9 @@ export class SigningKeys {
   #parse({ value }: KeyValue): StoredKeys {
     const { cipher } = this.#options;
     // An EncryptionError already has an actionable message, so let it propagate.
-    const plain = cipher && value[0] === encryptedValueVersion ? cipher.decrypt(signingKeysStoreKey, value) : value;
+    const plaintext = cipher && value[0] === encryptedValueVersion ? cipher.decrypt(signingKeysStoreKey, value) : value;
     try {
-      return StoredKeys.parse(JSON.parse(new TextDecoder().decode(plain)));
+      return StoredKeys.parse(JSON.parse(new TextDecoder().decode(plaintext)));
     } catch {
       // Omit the cause, because it may quote key material.
       throw new Error(

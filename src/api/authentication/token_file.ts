@@ -1,4 +1,4 @@
-import { type KnownToken, knownToken } from "./bearer_tokens.ts";
+import { type StaticToken, staticToken } from "./bearer_tokens.ts";
 
 /**
  * Thrown for an invalid line in the token file. The message never quotes the line, because the line may contain a
@@ -15,14 +15,14 @@ const fieldPattern = /(?:"((?:[^"]|"")*)"|([^",]*))(,|$)/y;
  * Parses kube-apiserver's --token-auth-file format: lines of `token,user,uid,"group1,group2"`, where the groups are
  * optional. Throws TokenFileError.
  */
-export function readTokenFile(text: string): KnownToken[] {
+export function readTokenFile(text: string): StaticToken[] {
   return text.split(/\r?\n/).flatMap((line, at) => {
     if (line.trim() === "" || line.startsWith("#")) return [];
     const [token = "", name = "", uid = "", groups = ""] = fieldsOf(line, at + 1);
     if (token.length < 16) throw new TokenFileError(`line ${at + 1}: a token must have at least 16 characters`);
     if (name === "") throw new TokenFileError(`line ${at + 1}: the username is missing`);
     const list = groups.split(",").filter((group) => group !== "");
-    return [knownToken(token, { name, groups: list, ...(uid === "" ? {} : { uid }) })];
+    return [staticToken(token, { name, groups: list, ...(uid === "" ? {} : { uid }) })];
   });
 }
 

@@ -30,10 +30,10 @@ export interface TokenRequestOptions {
 
 /** Returns the handler for POST serviceaccounts/NAME/token. */
 export function requestToken({ tokens, objects, audiences: defaultAudiences }: TokenRequestOptions): Procedure {
-  return async (registry, subject, request) => {
-    const { namespace = "", kind: serviceAccountKind } = subject;
+  return async (registry, scope, request) => {
+    const { namespace = "", kind: serviceAccountKind } = scope;
     const { name = "" } = request;
-    const tokenRequest = parseTokenRequest(await admitSubresource(registry, subject, request, "CREATE", kind));
+    const tokenRequest = parseTokenRequest(await admitSubresource(registry, scope, request, "CREATE", kind));
     const { boundObjectRef } = tokenRequest.spec;
     const expirationSeconds = Number(tokenRequest.spec.expirationSeconds ?? defaultSeconds);
     const errors: FieldError[] = [];
@@ -62,7 +62,7 @@ export function requestToken({ tokens, objects, audiences: defaultAudiences }: T
       namespace,
       account: nameAndUidOf(account),
       audiences,
-      seconds: shouldExtendLifetime ? extendedSeconds : expirationSeconds,
+      expirationSeconds: shouldExtendLifetime ? extendedSeconds : expirationSeconds,
       ...(shouldExtendLifetime ? { warnAfterSeconds: expirationSeconds } : {}),
       ...boundObjects,
     });

@@ -11,8 +11,8 @@ const hourMs = 3_600_000;
 
 const authentication = {
   issuer: "https://kubernetes.default.svc.cluster.local",
-  knownTokens: () => [],
-  isEarlierServer: async (name: string) => name === "boat",
+  staticTokens: () => [],
+  runsOlderRelease: async (name: string) => name === "boat",
 };
 
 async function startCluster(): Promise<TestCluster> {
@@ -120,9 +120,9 @@ describe("a ServiceAccount's token", () => {
     const restartedCluster = new TestCluster({ store: cluster.store, clock: cluster.clock });
     const restartedKeys = restartedCluster.core.authentication.keys;
     await restartedKeys.load();
-    expect(restartedKeys.published().keys).toHaveLength(2);
+    expect(restartedKeys.publicJwks().keys).toHaveLength(2);
     expect(restartedKeys.current().id).toBe(firstKeyId);
-    expect(keys.published()).toEqual(restartedKeys.published());
+    expect(keys.publicJwks()).toEqual(restartedKeys.publicJwks());
     cluster.clock.advance(25 * hourMs);
     expect(keys.current().id).not.toBe(firstKeyId);
     expect(keys.find(firstKeyId)).toBeDefined();
@@ -131,9 +131,9 @@ describe("a ServiceAccount's token", () => {
 
 test("a legacy token is valid only while its Secret contains it", async () => {
   const cluster = await startCluster();
-  const { accounts, tokens } = cluster.core.authentication;
+  const { serviceAccountTokens, tokens } = cluster.core.authentication;
   const uid = String(valueAt(await cluster.get("serviceaccounts", "till"), "metadata.uid"));
-  const token = await accounts.issueLegacy("default", { name: "till", uid }, "old");
+  const token = await serviceAccountTokens.issueLegacy("default", { name: "till", uid }, "old");
   expect(await tokens.identityOf(token)).toBeUndefined();
   const metadata = { name: "old", annotations: { "kubernetes.io/service-account.name": "till" } };
   const type = "kubernetes.io/service-account-token";

@@ -9,7 +9,7 @@ import {
   type Manager,
   type ManagerEntry,
   type Versions,
-  withoutIdentity,
+  withoutIdentityFields,
 } from "./managers.ts";
 
 /** Thrown if an apply configuration changes fields that other field managers own. */
@@ -26,14 +26,14 @@ export class ApplyConflict extends Error {
 export interface ApplyRequest {
   readonly versions: Versions;
   /** The field manager that applies the configuration. */
-  readonly by: Manager;
+  readonly applier: Manager;
   readonly config: Readonly<Fields>;
   readonly force: boolean;
   /**
    * The fields that this request cannot change. For the main resource, that is the status. For /status, it is
    * everything else.
    */
-  readonly ignored: FieldSet;
+  readonly ignoredFields: FieldSet;
   readonly time: string;
 }
 
@@ -43,18 +43,18 @@ export interface ApplyRequest {
  * ConfigurationError.
  */
 export async function serverSideApply(
-  { versions, by: applier, config, force, ignored, time }: ApplyRequest,
+  { versions, applier, config, force, ignoredFields, time }: ApplyRequest,
   /** The current object, in the version of the request. */
   live: Readonly<Fields>,
   managerEntries: readonly ManagerEntry[],
-): Promise<{ readonly object: Readonly<Fields>; readonly owned: readonly ManagerEntry[] }> {
+): Promise<{ readonly object: Readonly<Fields>; readonly managerEntries: readonly ManagerEntry[] }> {
   const schema = versions.schema(applier.apiVersion);
   if (schema === undefined) throw new Error(`no kind is registered for version ${applier.apiVersion}`);
   const previousEntry = managerEntries.find((entry) => isSameManager(entry, applier));
   const otherEntries = managerEntries.filter((entry) => entry !== previousEntry);
   const applierEntry: ManagerEntry = {
     ...applier,
-    set: difference(fieldsOf(schema, config), ignored, true),
+    set: difference(fieldsOf(schema, config), ignoredFields, true),
     time: previousEntry?.time,
   };
   const mergedObject = mergeConfiguration(schema, live, config);
@@ -70,14 +70,14 @@ export async function serverSideApply(
   for (const entry of otherEntries) {
     const versionChanges = changes.get(entry.apiVersion);
     if (versionChanges === undefined) continue;
-    const conflictingFields = intersection(entry.set, difference(versionChanges.changed, ignored, true));
+    const conflictingFields = intersection(entry.set, difference(versionChanges.changed, ignoredFields, true));
     if (!isEmptySet(conflictingFields)) conflicts.push({ ...entry, set: conflictingFields });
     const set = difference(difference(entry.set, conflictingFields), versionChanges.removed);
     if (!isEmptySet(set)) result.push(set === entry.set ? entry : { ...entry, set });
   }
   if (!force && conflicts.length > 0) throw new ApplyConflict(conflicts);
 
-  const set = withoutIdentity(applierEntry.set);
+  const set = withoutIdentityFields(applierEntry.set);
   const isObjectUnchanged = equalJson(object, live);
   if (!isEmptySet(set)) {
     const isEntryUnchanged =
@@ -91,7 +91,7 @@ export async function serverSideApply(
         : { ...applierEntry, set, time: isObjectUnchanged ? (previousEntry?.time ?? time) : time },
     );
   }
-  return { object, owned: result };
+  return { object, managerEntries: result };
 }
 
 /** Removes the fields that only this applier owned and that its new configuration omits. */

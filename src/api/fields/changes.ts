@@ -22,7 +22,7 @@ export function changesOf(schema: Message, before: unknown, after: unknown): Cha
 function compare(declaredShape: Shape, before: unknown, after: unknown): Changes | undefined {
   if (before === after) return undefined;
   const shape = resolveShape(declaredShape, before, after);
-  switch (shape.how) {
+  switch (shape.type) {
     case "message":
     case "map":
       return compareFields(shape, isRecord(before) ? before : {}, isRecord(after) ? after : {});
@@ -44,7 +44,7 @@ class ChangeCollector {
     this.#changed[step] = set;
   }
   /** Records that a child was removed. */
-  removed(step: string, set: FieldSet): void {
+  recordRemoved(step: string, set: FieldSet): void {
     this.#removed ??= {};
     this.#removed[step] = set;
   }
@@ -55,7 +55,7 @@ class ChangeCollector {
   recordChild(step: string, changes: Changes | undefined): void {
     if (changes === undefined) return;
     if (changes.changed !== emptySet || changes.removed === emptySet) this.recordChanged(step, changes.changed);
-    if (changes.removed !== emptySet) this.removed(step, changes.removed);
+    if (changes.removed !== emptySet) this.recordRemoved(step, changes.removed);
   }
   result(): Changes | undefined {
     if (this.#changed === undefined && this.#removed === undefined) return undefined;
@@ -64,7 +64,7 @@ class ChangeCollector {
 }
 
 function compareFields(
-  shape: Extract<Shape, { how: "message" | "map" }>,
+  shape: Extract<Shape, { type: "message" | "map" }>,
   before: Readonly<Fields>,
   after: Readonly<Fields>,
 ): Changes | undefined {
@@ -84,24 +84,24 @@ function compareFields(
   for (const name of Object.keys(before)) {
     const previousValue = before[name];
     if (previousValue === undefined || previousValue === null || ownField(after, name) !== undefined) continue;
-    collector.removed(fieldStep(name), allFieldsOf(fieldShape(shape, name), previousValue));
+    collector.recordRemoved(fieldStep(name), allFieldsOf(fieldShape(shape, name), previousValue));
   }
   return collector.result();
 }
 
-function fieldShape(shape: Extract<Shape, { how: "message" | "map" }>, name: string): Shape {
-  return shape.how === "map" ? shape.value() : (shape.field(name) ?? { how: "unknown" });
+function fieldShape(shape: Extract<Shape, { type: "message" | "map" }>, name: string): Shape {
+  return shape.type === "map" ? shape.value() : (shape.field(name) ?? { type: "unknown" });
 }
 
 function compareItems(
-  shape: Extract<Shape, { how: "items" | "set" }>,
+  shape: Extract<Shape, { type: "items" | "set" }>,
   before: readonly unknown[],
   after: readonly unknown[],
 ): Changes | undefined {
   const itemChanges = new ChangeCollector();
   // Fast path: if the items keep their positions, serialize only the keys of the items that differ.
   if (
-    shape.how === "items" &&
+    shape.type === "items" &&
     before.length === after.length &&
     before.every((item, at) => sameKeys(shape, item, after[at]))
   ) {
@@ -117,16 +117,16 @@ function compareItems(
   for (const [step, newItem] of newItems) {
     const oldItem = oldItems.get(step);
     if (oldItem === undefined)
-      itemChanges.recordChanged(step, shape.how === "items" ? allFieldsOf(shape.item(), newItem) : leafMember);
-    else if (shape.how === "items") itemChanges.recordChild(step, compare(shape.item(), oldItem, newItem));
+      itemChanges.recordChanged(step, shape.type === "items" ? allFieldsOf(shape.item(), newItem) : leafMember);
+    else if (shape.type === "items") itemChanges.recordChild(step, compare(shape.item(), oldItem, newItem));
   }
   for (const [step, oldItem] of oldItems)
     if (!newItems.has(step))
-      itemChanges.removed(step, shape.how === "items" ? allFieldsOf(shape.item(), oldItem) : leafMember);
+      itemChanges.recordRemoved(step, shape.type === "items" ? allFieldsOf(shape.item(), oldItem) : leafMember);
   return itemChanges.result();
 }
 
-function sameKeys(shape: Extract<Shape, { how: "items" }>, a: unknown, b: unknown): boolean {
+function sameKeys(shape: Extract<Shape, { type: "items" }>, a: unknown, b: unknown): boolean {
   return isRecord(a) && isRecord(b) && shape.keys.every((key) => ownField(a, key) === ownField(b, key));
 }
 
@@ -134,16 +134,16 @@ function sameKeys(shape: Extract<Shape, { how: "items" }>, a: unknown, b: unknow
  * Indexes a list's items by their FieldsV1 key ("step"). If several items have the same key, the first is used.
  * Validation rejects duplicates elsewhere.
  */
-function itemsByStep(shape: Extract<Shape, { how: "items" | "set" }>, list: readonly unknown[]): Map<string, unknown> {
+function itemsByStep(shape: Extract<Shape, { type: "items" | "set" }>, list: readonly unknown[]): Map<string, unknown> {
   const items = new Map<string, unknown>();
   for (const item of list) {
-    const step = shape.how === "set" ? valueStep(item) : stepOf(shape, item);
+    const step = shape.type === "set" ? valueStep(item) : stepOf(shape, item);
     if (step !== undefined && !items.has(step)) items.set(step, item);
   }
   return items;
 }
 
-function stepOf(shape: Extract<Shape, { how: "items" }>, item: unknown): string | undefined {
+function stepOf(shape: Extract<Shape, { type: "items" }>, item: unknown): string | undefined {
   try {
     return itemStep(shape, item);
   } catch (error) {
@@ -157,17 +157,17 @@ function allFieldsOf(declaredShape: Shape, value: unknown): FieldSet {
   const shape = resolveShape(declaredShape, value);
   const set: Record<string, FieldSet> = { ".": leafMember };
   let isEmpty = true;
-  if ((shape.how === "message" || shape.how === "map") && isRecord(value)) {
+  if ((shape.type === "message" || shape.type === "map") && isRecord(value)) {
     for (const name of Object.keys(value)) {
       const child = value[name];
       if (child === undefined || child === null) continue;
       isEmpty = false;
       set[fieldStep(name)] = allFieldsOf(fieldShape(shape, name), child);
     }
-  } else if ((shape.how === "items" || shape.how === "set") && Array.isArray(value))
+  } else if ((shape.type === "items" || shape.type === "set") && Array.isArray(value))
     for (const [step, item] of itemsByStep(shape, value)) {
       isEmpty = false;
-      set[step] = shape.how === "items" ? allFieldsOf(shape.item(), item) : leafMember;
+      set[step] = shape.type === "items" ? allFieldsOf(shape.item(), item) : leafMember;
     }
   return isEmpty ? leafMember : set;
 }

@@ -10,20 +10,20 @@ export class ConfigurationError extends Error {
   override readonly name = "ConfigurationError";
 }
 
-type ListShape = Extract<Shape, { how: "items" | "set" }>;
-type ObjectShape = Extract<Shape, { how: "message" | "map" }>;
+type ListShape = Extract<Shape, { type: "items" | "set" }>;
+type ObjectShape = Extract<Shape, { type: "message" | "map" }>;
 
 function fieldShape(shape: ObjectShape, name: string): Shape {
-  return shape.how === "map" ? shape.value() : (shape.field(name) ?? { how: "unknown" });
+  return shape.type === "map" ? shape.value() : (shape.field(name) ?? { type: "unknown" });
 }
 
 /** Returns a list item's step: its key in a FieldsV1 set, such as `k:{"name":"web"}` or `v:"a"`. */
 function stepOf(shape: ListShape, item: unknown): string {
-  return shape.how === "set" ? valueStep(item) : itemStep(shape, item);
+  return shape.type === "set" ? valueStep(item) : itemStep(shape, item);
 }
 
 function itemShape(shape: ListShape): Shape {
-  return shape.how === "set" ? { how: "whole" } : shape.item();
+  return shape.type === "set" ? { type: "atomic" } : shape.item();
 }
 
 /** Returns the fields that an apply configuration specifies. The applying field manager will own them. */
@@ -35,12 +35,12 @@ export function fieldsOf(schema: Message, value: unknown): FieldSet {
 function specifiedFields(declaredShape: Shape, value: unknown): FieldSet | undefined {
   const shape = resolveShape(declaredShape, value);
   const set: Record<string, FieldSet> = {};
-  if (shape.how === "message" || shape.how === "map") {
+  if (shape.type === "message" || shape.type === "map") {
     if (!isRecord(value)) return leafMember;
     for (const [name, inner] of Object.entries(value)) {
       if (inner === undefined) continue;
       const isNullOrEmpty = inner === null || (isRecord(inner) && Object.keys(inner).length === 0);
-      const isSchemaField = shape.how === "message" && shape.field(name) !== undefined;
+      const isSchemaField = shape.type === "message" && shape.field(name) !== undefined;
       const childSet = isNullOrEmpty ? leafMember : specifiedFields(fieldShape(shape, name), inner);
       const fieldSet =
         childSet === undefined
@@ -51,9 +51,9 @@ function specifiedFields(declaredShape: Shape, value: unknown): FieldSet | undef
       if (fieldSet !== undefined) set[fieldStep(name)] = fieldSet;
       else if (!isSchemaField) set[fieldStep(name)] = leafMember;
     }
-  } else if (shape.how === "items" || shape.how === "set") {
+  } else if (shape.type === "items" || shape.type === "set") {
     for (const item of Array.isArray(value) ? value : []) {
-      const childSet = shape.how === "items" ? specifiedFields(shape.item(), item) : undefined;
+      const childSet = shape.type === "items" ? specifiedFields(shape.item(), item) : undefined;
       const step = tryStepOf(shape, item);
       if (step !== undefined)
         set[step] = childSet === undefined || isEmptySet(childSet) ? leafMember : { ".": leafMember, ...childSet };
@@ -73,7 +73,7 @@ export function mergeConfiguration(schema: Message, live: Readonly<Fields>, conf
 
 function merge(declaredShape: Shape, live: unknown, config: unknown, path: string): unknown {
   const shape = resolveShape(declaredShape, live, config);
-  if ((shape.how === "message" || shape.how === "map") && isRecord(config)) {
+  if ((shape.type === "message" || shape.type === "map") && isRecord(config)) {
     const result: Fields = { ...(isRecord(live) ? live : {}) };
     for (const [name, value] of Object.entries(config)) {
       if (value === undefined) continue;
@@ -83,7 +83,7 @@ function merge(declaredShape: Shape, live: unknown, config: unknown, path: strin
     }
     return result;
   }
-  if ((shape.how === "items" || shape.how === "set") && Array.isArray(config))
+  if ((shape.type === "items" || shape.type === "set") && Array.isArray(config))
     return mergeItems(shape, Array.isArray(live) ? live : [], config, path);
   return copyJson(config);
 }
@@ -93,7 +93,7 @@ function merge(declaredShape: Shape, live: unknown, config: unknown, path: strin
  * omitempty), although the applier still owns the field.
  */
 function isOmitted(shape: ObjectShape, name: string, value: unknown): boolean {
-  if (shape.how !== "message" || !shape.schema.name.startsWith("io.k8s.")) return false;
+  if (shape.type !== "message" || !shape.schema.name.startsWith("io.k8s.")) return false;
   const field = shape.schema.fields[name];
   if (field === undefined || field.required) return false;
   const { type } = fieldType(field);
@@ -176,7 +176,7 @@ export function withoutFields(schema: Message, value: Readonly<Fields>, set: Fie
 /** Returns `value` without the fields in `set`, or undefined if nothing remains. */
 function removeFields(declaredShape: Shape, value: unknown, set: FieldSet): unknown {
   const shape = resolveShape(declaredShape, value);
-  if ((shape.how === "message" || shape.how === "map") && isRecord(value)) {
+  if ((shape.type === "message" || shape.type === "map") && isRecord(value)) {
     const result: Fields = {};
     for (const [name, inner] of Object.entries(value)) {
       const fieldsToRemove = ownField(set, fieldStep(name));
@@ -188,7 +188,7 @@ function removeFields(declaredShape: Shape, value: unknown, set: FieldSet): unkn
     }
     return Object.keys(result).length === 0 ? undefined : result;
   }
-  if ((shape.how === "items" || shape.how === "set") && Array.isArray(value)) {
+  if ((shape.type === "items" || shape.type === "set") && Array.isArray(value)) {
     const rest = value.flatMap((item: unknown): unknown[] => {
       const step = tryStepOf(shape, item);
       const itemFieldsToRemove = step === undefined ? undefined : ownField(set, step);
@@ -223,18 +223,21 @@ function addNamedFields(shape: Shape, set: FieldSet): FieldSet {
       continue;
     }
     const child = childShapeOf(shape, step);
-    const inner = child.of === undefined ? childSet : addNamedFields(child.of, childSet);
-    result[step] = child.isNamed && !isMember(inner) ? { ".": leafMember, ...inner } : inner;
+    const inner = child.shape === undefined ? childSet : addNamedFields(child.shape, childSet);
+    result[step] = child.isStructField && !isMember(inner) ? { ".": leafMember, ...inner } : inner;
   }
   return result;
 }
 
-function childShapeOf(shape: Shape, step: string): { readonly of: Shape | undefined; readonly isNamed: boolean } {
-  if (shape.how === "message" && step.startsWith("f:")) {
-    const of = shape.field(step.slice(2));
-    return { of, isNamed: of !== undefined };
+function childShapeOf(
+  shape: Shape,
+  step: string,
+): { readonly shape: Shape | undefined; readonly isStructField: boolean } {
+  if (shape.type === "message" && step.startsWith("f:")) {
+    const childShape = shape.field(step.slice(2));
+    return { shape: childShape, isStructField: childShape !== undefined };
   }
-  if (shape.how === "map") return { of: shape.value(), isNamed: false };
-  if (shape.how === "items") return { of: shape.item(), isNamed: false };
-  return { of: undefined, isNamed: false };
+  if (shape.type === "map") return { shape: shape.value(), isStructField: false };
+  if (shape.type === "items") return { shape: shape.item(), isStructField: false };
+  return { shape: undefined, isStructField: false };
 }

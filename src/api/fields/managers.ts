@@ -59,7 +59,7 @@ const identityFields: FieldSet = {
   },
 };
 
-export function withoutIdentity(set: FieldSet): FieldSet {
+export function withoutIdentityFields(set: FieldSet): FieldSet {
   return difference(set, identityFields);
 }
 
@@ -172,14 +172,14 @@ export async function changesByVersion(
 
 /** Removes from the changes all fields that no field manager can own, such as the name and UID. */
 export function ownableChanges({ changed, removed }: Changes): Changes {
-  return { changed: withoutIdentity(changed), removed: withoutIdentity(removed) };
+  return { changed: withoutIdentityFields(changed), removed: withoutIdentityFields(removed) };
 }
 
 /**
  * Returns the managedFields entries after an update. The updater takes ownership of the fields that it changed, and
  * removed fields are dropped from all entries.
  */
-export function afterUpdate(
+export function entriesAfterUpdate(
   entries: readonly ManagerEntry[],
   changes: ChangesByVersion,
   updater: Manager,

@@ -5,30 +5,30 @@ import { type Fields, ownField } from "../registry/object.ts";
 
 /**
  * Describes how server-side apply tracks field ownership within a value: per struct field ("message"), per map key
- * ("map"), per keyed list item ("items"), per set value ("set"), or for the value as a unit ("whole").
+ * ("map"), per keyed list item ("items"), per set value ("set"), or for the value as a unit ("atomic").
  */
 export type Shape =
-  | { readonly how: "message"; readonly field: (name: string) => Shape | undefined; readonly schema: Message }
-  | { readonly how: "map"; readonly value: () => Shape }
-  | { readonly how: "items"; readonly keys: readonly string[]; readonly item: () => Shape; readonly defaults: Fields }
-  | { readonly how: "set" }
-  | { readonly how: "whole" }
+  | { readonly type: "message"; readonly field: (name: string) => Shape | undefined; readonly schema: Message }
+  | { readonly type: "map"; readonly value: () => Shape }
+  | { readonly type: "items"; readonly keys: readonly string[]; readonly item: () => Shape; readonly defaults: Fields }
+  | { readonly type: "set" }
+  | { readonly type: "atomic" }
   /** The value has no schema. An object is treated as a map, and any other value is atomic. */
-  | { readonly how: "unknown" };
+  | { readonly type: "unknown" };
 
-const wholeShape: Shape = { how: "whole" };
-const unknownShape: Shape = { how: "unknown" };
-const setShape: Shape = { how: "set" };
+const atomicShape: Shape = { type: "atomic" };
+const unknownShape: Shape = { type: "unknown" };
+const setShape: Shape = { type: "set" };
 
 // Shapes are computed on first use and cached.
 const shapesByMessage = new WeakMap<Message, Shape>();
 const shapesByField = new WeakMap<Field, Shape>();
 
 export function shapeOfMessage(schema: Message): Shape {
-  const known = shapesByMessage.get(schema);
-  if (known) return known;
+  const cached = shapesByMessage.get(schema);
+  if (cached) return cached;
   const shape: Shape = {
-    how: "message",
+    type: "message",
     schema,
     field(name) {
       const field = Object.hasOwn(schema.fields, name) ? schema.fields[name] : undefined;
@@ -40,8 +40,8 @@ export function shapeOfMessage(schema: Message): Shape {
 }
 
 function shapeOfField(field: Field): Shape {
-  const known = shapesByField.get(field);
-  if (known) return known;
+  const cached = shapesByField.get(field);
+  if (cached) return cached;
   const shape = makeShape(fieldType(field), field.options);
   shapesByField.set(field, shape);
   return shape;
@@ -50,20 +50,20 @@ function shapeOfField(field: Field): Shape {
 function makeShape(type: Type, options: Field["options"]): Shape {
   switch (type.type) {
     case "message":
-      return type.mapType === "atomic" || options.mapType === "atomic" ? wholeShape : shapeOfMessage(type);
+      return type.mapType === "atomic" || options.mapType === "atomic" ? atomicShape : shapeOfMessage(type);
     case "map": {
-      if (options.mapType === "atomic") return wholeShape;
+      if (options.mapType === "atomic") return atomicShape;
       let value: Shape | undefined;
-      return { how: "map", value: () => (value ??= makeShape(type.value, {})) };
+      return { type: "map", value: () => (value ??= makeShape(type.value, {})) };
     }
     case "list": {
       if (options.listType === "set") return setShape;
       const keys = options.listMapKeys ?? [];
-      if (options.listType !== "map" || keys.length === 0) return wholeShape;
+      if (options.listType !== "map" || keys.length === 0) return atomicShape;
       const { item } = type;
       let shape: Shape | undefined;
       return {
-        how: "items",
+        type: "items",
         keys: [...keys].sort(),
         item: () => (shape ??= makeShape(item, {})),
         defaults: item.type === "message" ? keyDefaults(item, keys) : {},
@@ -72,7 +72,7 @@ function makeShape(type: Type, options: Field["options"]): Shape {
     case "any":
       return unknownShape;
     default:
-      return wholeShape;
+      return atomicShape;
   }
 }
 
@@ -93,7 +93,7 @@ function keyDefaults(item: Message, keys: readonly string[]): Fields {
   return defaults;
 }
 
-type Items = Extract<Shape, { how: "items" }>;
+type Items = Extract<Shape, { type: "items" }>;
 
 /** Thrown if a list item has no valid key. The message matches Kubernetes'. */
 export class KeyError extends Error {
@@ -128,8 +128,8 @@ export function fieldStep(name: string): string {
 
 /** Infers the shape from the actual values if the schema does not specify it. Any other shape is returned unchanged. */
 export function resolveShape(shape: Shape, ...values: readonly unknown[]): Shape {
-  if (shape.how !== "unknown") return shape;
-  return values.every((value) => value === undefined || value === null || isRecord(value)) ? unknownMap : wholeShape;
+  if (shape.type !== "unknown") return shape;
+  return values.every((value) => value === undefined || value === null || isRecord(value)) ? unknownMap : atomicShape;
 }
 
-const unknownMap: Shape = { how: "map", value: () => unknownShape };
+const unknownMap: Shape = { type: "map", value: () => unknownShape };

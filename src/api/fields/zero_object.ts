@@ -7,7 +7,7 @@ import { deepFreeze, type Fields } from "../registry/object.ts";
  * in an empty object, so in managedFields the creator owns their contents but not the fields themselves. Fields inside
  * a list or behind a pointer need not be listed, because an empty object does not contain them.
  */
-const structs: ReadonlySet<string> = new Set([
+const structFieldNames: ReadonlySet<string> = new Set([
   "metadata",
   "spec",
   "status",
@@ -23,7 +23,7 @@ const structs: ReadonlySet<string> = new Set([
 ]);
 
 /**
- * Overrides `structs` for field names that are a struct in one Go type and a pointer in another. The key is
+ * Overrides `structFieldNames` for field names that are a struct in one Go type and a pointer in another. The key is
  * "TYPE.FIELD", and true means a struct.
  */
 const exceptions: Readonly<Record<string, boolean>> = {
@@ -38,8 +38,8 @@ const cache = new WeakMap<Message, Fields>();
  * fields that differ from this value.
  */
 export function zeroObject(schema: Message): Readonly<Fields> {
-  const known = cache.get(schema);
-  if (known) return known;
+  const cached = cache.get(schema);
+  if (cached) return cached;
   const zero: Fields = {};
   // A custom resource has no Go struct.
   if (schema.name.startsWith("io.k8s."))
@@ -47,7 +47,7 @@ export function zeroObject(schema: Message): Readonly<Fields> {
       const type = fieldType(field);
       const isStruct =
         type.type === "message" &&
-        (exceptions[`${shortName(schema)}.${name}`] ?? (field.required || structs.has(name)));
+        (exceptions[`${shortName(schema)}.${name}`] ?? (field.required || structFieldNames.has(name)));
       if (isStruct) zero[name] = type.mapType === "atomic" ? {} : zeroObject(type);
       else if (!field.required) continue;
       else if (type.type === "list") zero[name] = [];

@@ -11,17 +11,17 @@ export interface FairQueueLimits {
   /** The maximum number of concurrent requests. */
   readonly seats: number;
   /** The maximum number of queued requests per flow. 0 disables queuing. */
-  readonly waitingPerFlow: number;
+  readonly maxQueuedPerFlow: number;
   /** The maximum number of queued requests for all flows. */
-  readonly waiting: number;
+  readonly maxQueued: number;
 }
 
-/** "entered": the request got a seat. "full": the queue was full. "late": the wait timed out. */
-export type AdmitResult = "entered" | "full" | "late";
+/** "admitted": the request got a seat. "full": the queue was full. "timedOut": the wait timed out. */
+export type AdmitResult = "admitted" | "full" | "timedOut";
 
 interface Flow {
-  seated: number;
-  readonly waiting: Set<(result: AdmitResult) => void>;
+  occupiedSeats: number;
+  readonly waiters: Set<(result: AdmitResult) => void>;
 }
 
 const maxSharePerFlow = 3 / 4;
@@ -30,93 +30,97 @@ export class FairQueue {
   readonly #clock: Clock;
   readonly #flows = new Map<string, Flow>();
   limits: FairQueueLimits;
-  #seatedCount = 0;
-  #waitingCount = 0;
+  #occupiedSeats = 0;
+  #queuedCount = 0;
 
   constructor(clock: Clock, limits: FairQueueLimits) {
     this.#clock = clock;
     this.limits = limits;
   }
 
-  get seated(): number {
-    return this.#seatedCount;
+  get occupiedSeats(): number {
+    return this.#occupiedSeats;
   }
 
-  get waiting(): number {
-    return this.#waitingCount;
+  get queuedCount(): number {
+    return this.#queuedCount;
   }
 
   /**
-   * Takes a free seat immediately, or waits up to `waitMs`. After "entered", call `leave` when the request finishes.
+   * Takes a free seat immediately, or waits up to `waitMs`. After "admitted", call `release` when the request finishes.
    */
-  enter(flowName: string, waitMs: number): AdmitResult | Promise<AdmitResult> {
+  acquire(flowName: string, waitMs: number): AdmitResult | Promise<AdmitResult> {
     let flow = this.#flows.get(flowName);
     if (flow === undefined) {
-      flow = { seated: 0, waiting: new Set() };
+      flow = { occupiedSeats: 0, waiters: new Set() };
       this.#flows.set(flowName, flow);
     }
-    const { waitingPerFlow, waiting } = this.limits;
+    const { maxQueuedPerFlow, maxQueued } = this.limits;
     // Taking a seat at once does not jump the queue. If a seat is free, every waiting flow is at its per-flow limit and
     // could not use it.
     if (this.#hasSeatFor(flow)) {
-      flow.seated++;
-      this.#seatedCount++;
-      return "entered";
+      flow.occupiedSeats++;
+      this.#occupiedSeats++;
+      return "admitted";
     }
-    if (flow.waiting.size >= waitingPerFlow || this.#waitingCount >= waiting) {
+    if (flow.waiters.size >= maxQueuedPerFlow || this.#queuedCount >= maxQueued) {
       this.#deleteFlowIfIdle(flowName, flow);
       return "full";
     }
     return this.#wait(flowName, flow, waitMs);
   }
 
-  #hasSeatFor({ seated }: Flow): boolean {
+  #hasSeatFor({ occupiedSeats }: Flow): boolean {
     const { seats } = this.limits;
-    return this.#seatedCount < seats && seated < Math.max(1, Math.floor(seats * maxSharePerFlow));
+    return this.#occupiedSeats < seats && occupiedSeats < Math.max(1, Math.floor(seats * maxSharePerFlow));
   }
 
-  leave(flowName: string): void {
+  release(flowName: string): void {
     const flow = this.#flows.get(flowName);
     if (flow === undefined) return;
-    flow.seated--;
-    this.#seatedCount--;
+    flow.occupiedSeats--;
+    this.#occupiedSeats--;
     this.#deleteFlowIfIdle(flowName, flow);
-    this.#seatNext();
+    this.#dispatchNext();
   }
 
   #wait(name: string, flow: Flow, waitMs: number): Promise<AdmitResult> {
     return new Promise((resolve) => {
       const finishWaiting = (result: AdmitResult) => {
         timer.cancel();
-        flow.waiting.delete(finishWaiting);
-        this.#waitingCount--;
-        if (result !== "entered") this.#deleteFlowIfIdle(name, flow);
+        flow.waiters.delete(finishWaiting);
+        this.#queuedCount--;
+        if (result !== "admitted") this.#deleteFlowIfIdle(name, flow);
         resolve(result);
       };
-      const timer = this.#clock.schedule(waitMs, () => finishWaiting("late"));
-      flow.waiting.add(finishWaiting);
-      this.#waitingCount++;
+      const timer = this.#clock.schedule(waitMs, () => finishWaiting("timedOut"));
+      flow.waiters.add(finishWaiting);
+      this.#queuedCount++;
     });
   }
 
-  #seatNext(): void {
-    if (this.#waitingCount === 0) return;
+  #dispatchNext(): void {
+    if (this.#queuedCount === 0) return;
     let next: Flow | undefined;
     let nextName = "";
     for (const [name, flow] of this.#flows)
-      if (flow.waiting.size > 0 && this.#hasSeatFor(flow) && (next === undefined || flow.seated < next.seated))
+      if (
+        flow.waiters.size > 0 &&
+        this.#hasSeatFor(flow) &&
+        (next === undefined || flow.occupiedSeats < next.occupiedSeats)
+      )
         [next, nextName] = [flow, name];
-    const [admitFirstWaiter] = next?.waiting ?? [];
+    const [admitFirstWaiter] = next?.waiters ?? [];
     if (next === undefined || admitFirstWaiter === undefined) return;
-    next.seated++;
-    this.#seatedCount++;
+    next.occupiedSeats++;
+    this.#occupiedSeats++;
     // Move the flow to the end, so that ties go to the flow that was served least recently.
     this.#flows.delete(nextName);
     this.#flows.set(nextName, next);
-    admitFirstWaiter("entered");
+    admitFirstWaiter("admitted");
   }
 
   #deleteFlowIfIdle(name: string, flow: Flow): void {
-    if (flow.seated === 0 && flow.waiting.size === 0) this.#flows.delete(name);
+    if (flow.occupiedSeats === 0 && flow.waiters.size === 0) this.#flows.delete(name);
   }
 }

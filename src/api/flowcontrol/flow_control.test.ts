@@ -24,11 +24,11 @@ function client(clock: VirtualClock, flows: FlowControl, name: string, concurren
   const requestLoop = async (): Promise<void> => {
     const from = clock.monotonicMs();
     try {
-      const { leave } = await flows.admit(request(name), false);
+      const { release } = await flows.admit(request(name), false);
       waits.push(clock.monotonicMs() - from);
       await new Promise<void>((resolve) => clock.schedule(100, resolve));
       counts.served++;
-      leave();
+      release();
     } catch {
       counts.rejected++;
       await new Promise<void>((resolve) => clock.schedule(1000, resolve));
@@ -69,13 +69,13 @@ test("administrators and nodes are served while other users wait", async () => {
 });
 
 test("streams do not count against the concurrency limit, but are limited per client", async () => {
-  const { flows } = createFlowControl({ streamsPerFlow: 2 });
+  const { flows } = createFlowControl({ maxStreamsPerFlow: 2 });
   const streams = [await flows.admit(request("ann"), true), await flows.admit(request("ann"), true)];
   expect(() => flows.admit(request("ann"), true)).toThrow(/too many requests/);
   await flows.admit(request("bob"), true);
-  streams[0]?.leave();
+  streams[0]?.release();
   await flows.admit(request("ann"), true);
-  expect(flows.metrics().every(({ seated }) => seated === 0)).toBe(true);
+  expect(flows.metrics().every(({ occupiedSeats }) => occupiedSeats === 0)).toBe(true);
 });
 
 test("a custom FlowSchema assigns a client's requests to another priority level", async () => {

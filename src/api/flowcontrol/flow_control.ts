@@ -20,7 +20,7 @@ export interface FlowControlOptions {
   /** The total number of seats for all levels. Default: 600, as in kube-apiserver. */
   readonly seats?: number;
   /** The maximum number of open streams (watches, logs, exec) per flow. */
-  readonly streamsPerFlow?: number;
+  readonly maxStreamsPerFlow?: number;
 }
 
 /** An admitted request. */
@@ -29,7 +29,7 @@ export interface AdmissionTicket {
   readonly flowSchema: string;
   readonly priorityLevel: string;
   /** Call this when the request has finished. */
-  leave(): void;
+  release(): void;
 }
 
 export interface PriorityLevelMetrics {
@@ -37,8 +37,8 @@ export interface PriorityLevelMetrics {
   /** The concurrency limit. */
   readonly seats: number;
   /** The number of executing requests. */
-  readonly seated: number;
-  readonly waiting: number;
+  readonly occupiedSeats: number;
+  readonly queuedCount: number;
 }
 
 interface Level {
@@ -58,7 +58,7 @@ const maxWaitMs = 15_000;
 export class FlowControl {
   readonly #options: FlowControlOptions;
   readonly #queues = new Map<string, FairQueue>();
-  readonly #streams = new Map<string, number>();
+  readonly #streamCountsByFlow = new Map<string, number>();
   /** Sorted by matching precedence. */
   #schemas: readonly Schema[] | undefined;
 
@@ -79,29 +79,29 @@ export class FlowControl {
     this.#schemas ??= this.#loadSchemas();
     const schema = this.#schemas.find(({ object }) => matches(object, attributes));
     // This happens only if the catch-all FlowSchema was changed.
-    if (schema === undefined) return { flowSchema: "", priorityLevel: "", leave: () => undefined };
+    if (schema === undefined) return { flowSchema: "", priorityLevel: "", release: () => undefined };
     const { object, level } = schema;
     const uids = { flowSchema: object.metadata?.uid ?? "", priorityLevel: level.uid };
     const { queue } = level;
-    if (queue === undefined) return { ...uids, leave: () => undefined };
+    if (queue === undefined) return { ...uids, release: () => undefined };
     const flow = `${object.metadata?.name}/${distinguisher(object, attributes)}`;
-    if (isStream) return { ...uids, leave: this.#openStream(flow) };
+    if (isStream) return { ...uids, release: this.#openStream(flow) };
     const toTicket = (result: string): AdmissionTicket => {
-      if (result !== "entered") throw tooManyRequestsError();
-      return { ...uids, leave: () => queue.leave(flow) };
+      if (result !== "admitted") throw tooManyRequestsError();
+      return { ...uids, release: () => queue.release(flow) };
     };
-    const result = queue.enter(flow, maxWaitMs);
+    const result = queue.acquire(flow, maxWaitMs);
     return result instanceof Promise ? result.then(toTicket) : toTicket(result);
   }
 
   /** The metrics of each non-exempt level, for /metrics. */
   metrics(): readonly PriorityLevelMetrics[] {
     this.#schemas ??= this.#loadSchemas();
-    return [...this.#queues].map(([level, { seated, waiting, limits }]) => ({
+    return [...this.#queues].map(([level, { occupiedSeats, queuedCount, limits }]) => ({
       level,
       seats: limits.seats,
-      seated,
-      waiting,
+      occupiedSeats,
+      queuedCount,
     }));
   }
 
@@ -110,13 +110,13 @@ export class FlowControl {
    * have a separate limit.
    */
   #openStream(flow: string): () => void {
-    const openCount = this.#streams.get(flow) ?? 0;
-    if (openCount >= (this.#options.streamsPerFlow ?? 5000)) throw tooManyRequestsError();
-    this.#streams.set(flow, openCount + 1);
+    const openCount = this.#streamCountsByFlow.get(flow) ?? 0;
+    if (openCount >= (this.#options.maxStreamsPerFlow ?? 5000)) throw tooManyRequestsError();
+    this.#streamCountsByFlow.set(flow, openCount + 1);
     return () => {
-      const remainingCount = (this.#streams.get(flow) ?? 1) - 1;
-      if (remainingCount > 0) this.#streams.set(flow, remainingCount);
-      else this.#streams.delete(flow);
+      const remainingCount = (this.#streamCountsByFlow.get(flow) ?? 1) - 1;
+      if (remainingCount > 0) this.#streamCountsByFlow.set(flow, remainingCount);
+      else this.#streamCountsByFlow.delete(flow);
     };
   }
 
@@ -173,8 +173,8 @@ function limitsOf(
   const isQueuing = limitResponse?.type === "Queue";
   return {
     seats: Math.ceil(nominalConcurrencyShares * seatsPerShare),
-    waitingPerFlow: isQueuing ? handSize * queueLengthLimit : 0,
-    waiting: isQueuing ? queues * queueLengthLimit : 0,
+    maxQueuedPerFlow: isQueuing ? handSize * queueLengthLimit : 0,
+    maxQueued: isQueuing ? queues * queueLengthLimit : 0,
   };
 }
 

@@ -15,9 +15,9 @@ describe("authentication", () => {
   test("anonymous clients can read only health and version", async () => {
     const server = testServer();
     for (const path of ["/livez", "/readyz", "/healthz", "/version"])
-      expect((await server.fetchPlain(path)).status).toBe(200);
+      expect((await server.fetchWithoutCredentials(path)).status).toBe(200);
     for (const path of ["/api", "/apis", podsPath, "/metrics", "/openapi/v2", "/openapi/v3", "/nothing"]) {
-      const response = await server.fetchPlain(path);
+      const response = await server.fetchWithoutCredentials(path);
       expect(response.status).toBe(401);
       expect(await response.json()).toMatchObject({ kind: "Status", reason: "Unauthorized", code: 401 });
     }
@@ -27,14 +27,14 @@ describe("authentication", () => {
   test("an invalid token is rejected even if the path needs no credentials", async () => {
     const server = testServer();
     for (const authorization of [`Bearer ${token}x`, "Bearer", "Basic abc"])
-      expect((await server.fetchPlain("/livez", { headers: { authorization } })).status).toBe(401);
+      expect((await server.fetchWithoutCredentials("/livez", { headers: { authorization } })).status).toBe(401);
   });
 
   test("a client certificate specifies the user and its groups", async () => {
     const server = testServer();
     const peer = { address: "::1", certificate: { commonName: "ann", organizations: ["devs"] } };
     await server.handler.fetch(new Request(`https://localhost${podsPath}`), peer);
-    expect(server.core.last.identity).toEqual({ name: "ann", groups: ["devs", "system:authenticated"] });
+    expect(server.core.lastCall.identity).toEqual({ name: "ann", groups: ["devs", "system:authenticated"] });
   });
 });
 
@@ -52,7 +52,7 @@ describe("verbs", () => {
     const server = testServer();
     const init = method === "POST" || method === "PUT" ? { method, body: "{}", headers: jsonHeaders } : { method };
     expect((await server.fetch(path, init)).status).toBe(200);
-    expect(server.core.last).toMatchObject({
+    expect(server.core.lastCall).toMatchObject({
       verb,
       subresource,
       namespace: "default",
@@ -67,7 +67,7 @@ describe("verbs", () => {
       body: '{"spec":null}',
       headers: { "content-type": "application/merge-patch+json", "user-agent": "kubectl/v1.35.2 (linux/amd64)" },
     });
-    expect(server.core.last).toMatchObject({
+    expect(server.core.lastCall).toMatchObject({
       verb: "patch",
       patchType: "application/merge-patch+json",
       body: { spec: null },
@@ -92,13 +92,13 @@ describe("verbs", () => {
   test("a delete takes its options from the body, or otherwise from the query", async () => {
     const server = testServer();
     await server.fetch(`${podsPath}/a?gracePeriodSeconds=0&propagationPolicy=Orphan`, { method: "DELETE" });
-    expect(server.core.last.body).toEqual({ gracePeriodSeconds: 0, propagationPolicy: "Orphan" });
+    expect(server.core.lastCall.body).toEqual({ gracePeriodSeconds: 0, propagationPolicy: "Orphan" });
     await server.fetch(`${podsPath}/a?gracePeriodSeconds=5`, {
       method: "DELETE",
       headers: jsonHeaders,
       body: '{"propagationPolicy":"Background"}',
     });
-    expect(server.core.last.body).toEqual({ propagationPolicy: "Background" });
+    expect(server.core.lastCall.body).toEqual({ propagationPolicy: "Background" });
   });
 });
 
@@ -180,12 +180,12 @@ describe("bodies", () => {
     await server.fetch(
       ...post("a: yes\nd: 2026-01-01\nm: &x {k: 1}\nw:\n  <<: *x\n  b: 1\n  b: 2\n", "application/yaml"),
     );
-    expect(server.core.last.body).toEqual({ a: true, d: "2026-01-01", m: { k: 1 }, w: { k: 1, b: 2 } });
-    expect(server.core.last.decodeProblems).toEqual(['line 7: key "b" already set in map']);
+    expect(server.core.lastCall.body).toEqual({ a: true, d: "2026-01-01", m: { k: 1 }, w: { k: 1, b: 2 } });
+    expect(server.core.lastCall.decodeProblems).toEqual(['line 7: key "b" already set in map']);
     await server.fetch(...post('{"a":{"b":1,"b":2}}'));
-    expect(server.core.last.decodeProblems).toEqual(['duplicate field "a.b"']);
+    expect(server.core.lastCall.decodeProblems).toEqual(['duplicate field "a.b"']);
     await server.fetch(...post('{"a":{"b":1,"b":2}}', "application/json", "?fieldValidation=Ignore"));
-    expect(server.core.last.decodeProblems).toEqual([]);
+    expect(server.core.lastCall.decodeProblems).toEqual([]);
   });
 });
 
@@ -414,13 +414,13 @@ describe("watches", () => {
     await watch();
     await clock.advance(60_000);
     expect(disconnects).toBe(0);
-    server.core.watches[0]?.request.dropped?.();
+    server.core.watches[0]?.request.onDropped?.();
     await clock.advance(29_000);
     expect(disconnects).toBe(0);
     await clock.advance(2000);
     expect(disconnects).toBe(1);
     const quickWatch = await watch();
-    server.core.watches[1]?.request.dropped?.();
+    server.core.watches[1]?.request.onDropped?.();
     notifyWritten(quickWatch);
     await clock.advance(60_000);
     expect(disconnects).toBe(1);

@@ -44,8 +44,8 @@ const streamSubresources = new Set(["exec", "attach", "portforward"]);
  */
 export function createHttpHandler(httpOptions: HttpOptions): ApiHandler {
   const options: HttpContext = { ...httpOptions, throttle: new WorkThrottle(httpOptions.clock) };
-  const control = new RequestControl(options);
-  const { metrics } = control;
+  const requestControl = new RequestControl(options);
+  const { metrics } = requestControl;
   const version = gitVersion(options.build);
   const discovery = new Discovery(options.kinds);
   const openApi = new OpenApiRoutes(options.kinds, discovery, version, options.clock);
@@ -53,7 +53,7 @@ export function createHttpHandler(httpOptions: HttpOptions): ApiHandler {
 
   app.onError((error, context) => prettyPrint(context, toErrorResponse(error, options, context.req.header("accept"))));
 
-  const serveUser = (
+  const serveAsUser = (
     { env, req: { raw } }: Context<Bindings>,
     caller: Identity,
     handle: (identity: Identity) => Response | Promise<Response>,
@@ -64,26 +64,26 @@ export function createHttpHandler(httpOptions: HttpOptions): ApiHandler {
       if ("rejection" in effective) throw effective.rejection;
       return handle(identity);
     };
-    return control.serve(env, raw, identity, serve, caller);
+    return requestControl.serve(env, raw, identity, serve, caller);
   };
   // Each route authenticates separately, because a middleware would put every request on Hono's slower dispatch path.
   const withIdentity =
     (next: (context: Context<Bindings>, caller: Identity | undefined) => Response | Promise<Response>): Route =>
     (context) => {
-      const caller = context.env.authenticated ?? options.authenticate(context.req.raw, context.env.peer);
+      const caller = context.env.inProcessIdentity ?? options.authenticate(context.req.raw, context.env.peer);
       return caller instanceof Promise ? caller.then((one) => next(context, one)) : next(context, caller);
     };
   /** Allows anonymous requests, but still rejects invalid credentials. */
   const allowAnonymous = (handle: Route): Route =>
     withIdentity((context, caller) => {
-      if (caller) return serveUser(context, caller, () => handle(context));
+      if (caller) return serveAsUser(context, caller, () => handle(context));
       validateTimeout(context.env);
       return handle(context);
     });
   const authenticated = (handle: AuthenticatedRoute): Route =>
     withIdentity((context, caller) => {
       if (!caller) throw unauthorizedError();
-      return serveUser(context, caller, (identity) => handle(context, identity));
+      return serveAsUser(context, caller, (identity) => handle(context, identity));
     });
   /** Authorizes a non-resource URL by its path. */
   const authorizedByPath =
@@ -121,7 +121,7 @@ export function createHttpHandler(httpOptions: HttpOptions): ApiHandler {
   addWherryRoutes(app, options, authenticated);
 
   get("/metrics", async () =>
-    textResponse(200, metrics.text(version) + control.metricsText() + ((await options.metrics?.()) ?? "")),
+    textResponse(200, metrics.text(version) + requestControl.metricsText() + ((await options.metrics?.()) ?? "")),
   );
   get("/.well-known/openid-configuration", (context) => openidConfigResponse(options, context.env.url.host));
   get("/openid/v1/jwks", () => jwksResponse(options));
@@ -162,7 +162,7 @@ export function createHttpHandler(httpOptions: HttpOptions): ApiHandler {
   getWithFreshKinds("/openapi/v3/*", async (context, identity) => {
     const path = context.env.url.pathname.slice("/openapi/v3/".length);
     const local = await openApi.document(path, context.req.raw);
-    const extension = local.status === 404 ? aggregator?.findDocument(path) : undefined;
+    const extension = local.status === 404 ? aggregator?.findByDocumentPath(path) : undefined;
     if (!extension) return local;
     return expectResponse(await aggregator?.proxy(extension, context.req.raw, identity, context.env.peer));
   });
@@ -176,8 +176,8 @@ export function createHttpHandler(httpOptions: HttpOptions): ApiHandler {
       resource = resourceRequest(options, req.raw, env, identity);
     }
     if (!resource) return expectResponse(await forwardToAggregator(options, req.raw, env, identity));
-    env.path = resource.path;
-    return serveResourceRequest(env.core ? { ...options, core: env.core } : options, resource, env.peer);
+    env.servedPath = resource.path;
+    return serveResourceRequest(env.auditedCore ? { ...options, core: env.auditedCore } : options, resource, env.peer);
   });
   app.all("/api/*", resourceRoute);
   app.all("/apis/*", resourceRoute);
@@ -189,7 +189,7 @@ export function createHttpHandler(httpOptions: HttpOptions): ApiHandler {
     if (caller === undefined) throw unauthorizedError();
     const effective = effectiveUser(options, request, caller);
     const { identity } = effective;
-    return control.serveUpgrade(
+    return requestControl.serveUpgrade(
       ctx,
       request,
       identity,
@@ -200,7 +200,7 @@ export function createHttpHandler(httpOptions: HttpOptions): ApiHandler {
           authorizeUnknown(options, request, ctx, identity);
           return forwardToAggregator(options, request, ctx, identity);
         }
-        ctx.path = resource.path;
+        ctx.servedPath = resource.path;
         if (isProxyPath(resource.path)) return serveProxy(options, resource, peer);
         const isWatchRequest = isWatch(request.method, resource.path, queryOf(ctx.url));
         return isWatchRequest ? upgradeWatch(options, resource) : upgradePod(options, resource);
@@ -211,18 +211,18 @@ export function createHttpHandler(httpOptions: HttpOptions): ApiHandler {
 
   return {
     fetch(request, peer) {
-      const ctx = control.begin(request, peer);
-      return control.respond(ctx, request, app.fetch(request, ctx));
+      const ctx = requestControl.begin(request, peer);
+      return requestControl.respond(ctx, request, app.fetch(request, ctx));
     },
     fetchAs(identity, request, peer) {
-      const ctx = control.begin(request, peer);
-      ctx.authenticated = identity;
-      return control.respond(ctx, request, app.fetch(request, ctx));
+      const ctx = requestControl.begin(request, peer);
+      ctx.inProcessIdentity = identity;
+      return requestControl.respond(ctx, request, app.fetch(request, ctx));
     },
     async upgrade(request, peer): Promise<WebSocketAccept | ProtocolSwitch | Response> {
-      const ctx = control.begin(request, peer);
+      const ctx = requestControl.begin(request, peer);
       const response = await upgrade(request, ctx).catch((error: unknown) => toErrorResponse(error, options));
-      return control.finish(ctx, request, response);
+      return requestControl.finish(ctx, request, response);
     },
   };
 }

@@ -1,14 +1,16 @@
 import { expect, test } from "bun:test";
 import { realClock } from "../../env/real/clock.ts";
-import { BearerTokens, type KnownToken, knownToken } from "../authentication/bearer_tokens.ts";
+import { BearerTokens, type StaticToken, staticToken } from "../authentication/bearer_tokens.ts";
 import { createAuthenticator } from "./authentication.ts";
 
-const ann = knownToken("token-of-ann-0123", { name: "ann", groups: ["devs"] });
-const bob = knownToken("token-of-bob-0123", { name: "bob", groups: [] });
+const ann = staticToken("token-of-ann-0123", { name: "ann", groups: ["devs"] });
+const bob = staticToken("token-of-bob-0123", { name: "bob", groups: [] });
 const request = (token: string) => new Request("https://localhost/", { headers: { authorization: `Bearer ${token}` } });
 const peer = { address: "127.0.0.1" };
-const authenticator = (known: () => readonly KnownToken[]) =>
-  createAuthenticator(new BearerTokens({ known, verifiers: [], audiences: ["wherry"], clock: realClock }));
+const authenticator = (known: () => readonly StaticToken[]) =>
+  createAuthenticator(
+    new BearerTokens({ staticTokens: known, verifiers: [], audiences: ["wherry"], clock: realClock }),
+  );
 
 test("each request on a connection is authenticated by its own token", async () => {
   const authenticate = authenticator(() => [ann, bob]);
@@ -23,7 +25,7 @@ test("each request on a connection is authenticated by its own token", async () 
 });
 
 test("a removed token is rejected, even on a connection that used it before", async () => {
-  let tokens: KnownToken[] = [ann];
+  let tokens: StaticToken[] = [ann];
   const authenticate = authenticator(() => tokens);
   expect(authenticate(request("token-of-ann-0123"), peer)).toMatchObject({ name: "ann" });
   tokens = [bob];

@@ -9,41 +9,41 @@ export class Deadlines {
    * The deadlines, in no particular order. Expired and cancelled ones stay until the next tick. See
    * `lib/in_flight_map.ts` for why a Set is unsuitable for entries that come and go this quickly.
    */
-  #waiting: Deadline[] = [];
+  #deadlines: Deadline[] = [];
   #timer: Timer | undefined;
 
   constructor(clock: Clock) {
     this.#clock = clock;
   }
 
-  /** Calls `onExpired` once, at most 250 ms after `untilMs` (monotonic), unless it is cancelled first. */
-  add(untilMs: number, onExpired: () => void): Timer {
-    const deadline = new Deadline(untilMs, onExpired);
-    this.#waiting.push(deadline);
+  /** Calls `onExpired` once, at most 250 ms after `expiresAtMs` (monotonic), unless it is cancelled first. */
+  add(expiresAtMs: number, onExpired: () => void): Timer {
+    const deadline = new Deadline(expiresAtMs, onExpired);
+    this.#deadlines.push(deadline);
     this.#timer ??= this.#clock.schedule(tickMs, () => this.#tick());
     return deadline;
   }
 
   #tick(): void {
     this.#timer = undefined;
-    this.#waiting = this.#waiting.filter(({ onExpired }) => onExpired !== undefined);
-    if (this.#waiting.length === 0) return;
+    this.#deadlines = this.#deadlines.filter(({ onExpired }) => onExpired !== undefined);
+    if (this.#deadlines.length === 0) return;
     this.#timer = this.#clock.schedule(tickMs, () => this.#tick());
     const now = this.#clock.monotonicMs();
-    for (const deadline of this.#waiting) if (deadline.untilMs <= now) deadline.expire();
+    for (const deadline of this.#deadlines) if (deadline.expiresAtMs <= now) deadline.expire();
   }
 }
 
 class Deadline implements Timer {
-  readonly untilMs: number;
+  readonly expiresAtMs: number;
   /**
    * The expiry callback. It is cleared on expiry or cancellation, so that its captured variables can be
    * garbage-collected.
    */
   onExpired: (() => void) | undefined;
 
-  constructor(untilMs: number, onExpired: () => void) {
-    this.untilMs = untilMs;
+  constructor(expiresAtMs: number, onExpired: () => void) {
+    this.expiresAtMs = expiresAtMs;
     this.onExpired = onExpired;
   }
 

@@ -5,12 +5,12 @@ test("readyz names the failing check, and livez runs only the liveness checks", 
   let problem: string | undefined = "not elected yet";
   const server = testServer({
     checks: [
-      { name: "etcd", live: true, check: async () => undefined },
-      { name: "poststarthook/leader", live: false, check: () => problem },
+      { name: "etcd", affectsLiveness: true, check: async () => undefined },
+      { name: "poststarthook/leader", affectsLiveness: false, check: () => problem },
     ],
   });
   const get = async (path: string) => {
-    const response = await server.fetchPlain(path);
+    const response = await server.fetchWithoutCredentials(path);
     return [response.status, await response.text()];
   };
   const failed = "[-]poststarthook/leader failed: reason withheld\n";
@@ -28,17 +28,17 @@ test("readyz names the failing check, and livez runs only the liveness checks", 
 
 test("a single check reports why it fails, but only to authenticated users", async () => {
   const check = () => "not elected yet";
-  const server = testServer({ checks: [{ name: "poststarthook/leader", live: false, check }] });
+  const server = testServer({ checks: [{ name: "poststarthook/leader", affectsLiveness: false, check }] });
   const one = await server.fetch("/readyz/poststarthook/leader");
   expect([one.status, await one.text()]).toEqual([500, "internal server error: not elected yet\n"]);
   expect(await (await server.fetch("/livez/ping")).text()).toBe("ok");
   for (const path of ["/readyz/nothing", "/livez/poststarthook/leader"])
     expect((await server.fetch(path)).status).toBe(404);
-  expect((await server.fetchPlain("/readyz/poststarthook/leader")).status).toBe(401);
+  expect((await server.fetchWithoutCredentials("/readyz/poststarthook/leader")).status).toBe(401);
 });
 
 test("/version reports the Kubernetes version and the Wherry version", async () => {
-  const version = await (await testServer().fetchPlain("/version")).json();
+  const version = await (await testServer().fetchWithoutCredentials("/version")).json();
   expect(version).toMatchObject({ major: "1", minor: "37", gitVersion: "v1.37.0+wherry.0.1.0" });
 });
 

@@ -2,19 +2,19 @@ import { describeError } from "../../env/log.ts";
 import { textResponse } from "./respond.ts";
 
 /**
- * A named check that /readyz runs. If `live` is true, /livez and /healthz run it too, and its failure means that the
+ * A named check that /readyz runs. If `affectsLiveness` is true, /livez and /healthz run it too, and its failure means that the
  * server should be restarted.
  */
 export interface HealthCheck {
   readonly name: string;
-  readonly live: boolean;
+  readonly affectsLiveness: boolean;
   /** Returns undefined if healthy, otherwise a description of the problem. */
   check(): string | undefined | Promise<string | undefined>;
 }
 
 export type HealthPath = "healthz" | "livez" | "readyz";
 
-const ping: HealthCheck = { name: "ping", live: true, check: () => undefined };
+const ping: HealthCheck = { name: "ping", affectsLiveness: true, check: () => undefined };
 
 /**
  * Responds with "ok", or with one line per check in Kubernetes' format if a check fails or ?verbose is set.
@@ -57,7 +57,7 @@ export async function healthCheckResponse(
 }
 
 const checksOf = (path: HealthPath, checks: readonly HealthCheck[]) =>
-  [ping, ...checks].filter(({ live }) => live || path === "readyz");
+  [ping, ...checks].filter(({ affectsLiveness }) => affectsLiveness || path === "readyz");
 
 async function problemOf(checkToRun: HealthCheck): Promise<string | undefined> {
   try {

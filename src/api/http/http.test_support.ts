@@ -3,7 +3,7 @@ import { notifyWritten } from "../../env/http.ts";
 import { realClock } from "../../env/real/clock.ts";
 import { allKinds } from "../../kinds/all.ts";
 import { KindRegistry } from "../../kinds/registry.ts";
-import { BearerTokens, knownToken } from "../authentication/bearer_tokens.ts";
+import { BearerTokens, staticToken } from "../authentication/bearer_tokens.ts";
 import { mastersAuthorizer } from "../authorization.ts";
 import type { ApiCore, CoreEvent, CoreRequest, CoreResponse, CoreWatchRequest } from "../core.ts";
 import { CountingRandom, silentLog } from "../registry/cluster.test_support.ts";
@@ -31,7 +31,7 @@ export class FakeCore implements ApiCore {
   async connect(): Promise<readonly string[]> {
     return [];
   }
-  get last(): CoreRequest {
+  get lastCall(): CoreRequest {
     const call = this.calls.at(-1);
     if (!call) throw new Error("the core was not called");
     return call;
@@ -45,7 +45,7 @@ export function testServer(options: Partial<HttpOptions> = {}) {
     kinds: new KindRegistry(allKinds),
     authenticate: createAuthenticator(
       new BearerTokens({
-        known: () => [knownToken(token, { name: "admin", groups: ["system:masters"] })],
+        staticTokens: () => [staticToken(token, { name: "admin", groups: ["system:masters"] })],
         verifiers: [],
         audiences: ["wherry"],
         clock: realClock,
@@ -77,7 +77,7 @@ export function testServer(options: Partial<HttpOptions> = {}) {
       return send(new Request(url(path), { ...init, headers }));
     },
     /** Sends a request without adding credentials. */
-    fetchPlain(path: string, init: RequestInit = {}): Promise<Response> {
+    fetchWithoutCredentials(path: string, init: RequestInit = {}): Promise<Response> {
       return send(new Request(url(path), init));
     },
     upgrade(path: string, headers: Record<string, string> = {}) {

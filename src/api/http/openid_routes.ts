@@ -20,5 +20,5 @@ export function openidConfigResponse({ issuer }: HttpOptions, host: string): Res
 export async function jwksResponse({ issuer }: HttpOptions): Promise<Response> {
   if (issuer === undefined) return pathNotFound();
   await issuer.keys.load();
-  return jsonResponse(200, issuer.keys.published(), "application/jwk-set+json");
+  return jsonResponse(200, issuer.keys.publicJwks(), "application/jwk-set+json");
 }

@@ -11,23 +11,23 @@ export interface RequestContext {
   /** When the request was received, in monotonic milliseconds. */
   readonly receivedMs: number;
   /** The user of an in-process request, which has no credentials and skips authentication. */
-  authenticated?: Identity;
+  inProcessIdentity?: Identity;
   /** When authentication finished. */
   authenticatedMs?: number;
   /** When flow control admitted the request. Absent if the request was exempt. */
   admittedMs?: number;
   /** The UIDs of the FlowSchema and the priority level that admitted the request. */
-  flow?: { readonly flowSchema: string; readonly priorityLevel: string };
+  flowControlUids?: { readonly flowSchema: string; readonly priorityLevel: string };
   /** The effective user, after impersonation. */
   identity?: Identity;
   /** The parsed path, if it has the form of a resource path. */
   readonly parsedPath: ResourcePath | undefined;
   /** The same value as `parsedPath`. It is set only after the server has confirmed that it serves the resource type. */
-  path?: ResourcePath;
+  servedPath?: ResourcePath;
   /** True for a long-running request, such as a watch, a log or a proxied request. It has no timeout. */
   readonly isStream: boolean;
   /** True if a 504 has been sent. The handler's eventual response is discarded. */
   isTimedOut?: boolean;
   /** If the request is audited, a wrapper around the server's ApiCore that records the request and response objects. */
-  core?: ApiCore;
+  auditedCore?: ApiCore;
 }

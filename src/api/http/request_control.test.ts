@@ -3,7 +3,7 @@ import { defaultFlowSchemas, defaultPriorityLevels } from "../../kinds/flowcontr
 import { VirtualClock } from "../../sim/clock.ts";
 import { Audit } from "../audit/audit.ts";
 import { AuditPolicy } from "../audit/policy.ts";
-import { BearerTokens, knownToken } from "../authentication/bearer_tokens.ts";
+import { BearerTokens, staticToken } from "../authentication/bearer_tokens.ts";
 import { FlowControl } from "../flowcontrol/flow_control.ts";
 import { silentLog } from "../registry/cluster.test_support.ts";
 import { createAuthenticator } from "./authentication.ts";
@@ -54,19 +54,19 @@ test("the response identifies the matching FlowSchema, even if the request is fo
     priorityLevels: () => defaultPriorityLevels.map((each) => ({ ...each, metadata: meta(each.metadata?.name ?? "") })),
     flowSchemas: () => defaultFlowSchemas.map((each) => ({ ...each, metadata: meta(each.metadata?.name ?? "") })),
   });
-  const { fetchPlain } = testServer({
+  const { fetchWithoutCredentials } = testServer({
     clock,
     flowControl,
     authenticate: () => ({ name: "ann", groups: ["system:authenticated"] }),
   });
-  const version = await fetchPlain("/version");
+  const version = await fetchWithoutCredentials("/version");
   expect(version.headers.get("x-kubernetes-pf-flowschema-uid")).toBe("uid-global-default");
-  const rejected = await fetchPlain(pods, { method: "DELETE" });
+  const rejected = await fetchWithoutCredentials(pods, { method: "DELETE" });
   expect(rejected.status).toBe(403);
   expect(rejected.headers.get("x-kubernetes-pf-flowschema-uid")).toBe("uid-global-default");
   expect(rejected.headers.get("x-kubernetes-pf-prioritylevel-uid")).toBe("uid-global-default");
   const level = flowControl.metrics().find(({ level }) => level === "global-default");
-  expect(level).toEqual({ level: "global-default", seats: 49, seated: 0, waiting: 0 });
+  expect(level).toEqual({ level: "global-default", seats: 49, occupiedSeats: 0, queuedCount: 0 });
 });
 
 test("a slow request is logged with the duration of each step", async () => {
@@ -92,8 +92,10 @@ function auditedServer(policy: object, object: unknown, options: Parameters<type
   core.respond = () => ({ code: 200, object, warnings: [] });
   const parsed = AuditPolicy.parse({ apiVersion: "audit.k8s.io/v1", kind: "Policy", ...policy });
   const audit = new Audit({ clock, core, policy: parsed, write: (line) => lines.push(line) });
-  const known = () => [knownToken(token, { name: "ann", groups: ["system:masters"] })];
-  const authenticate = createAuthenticator(new BearerTokens({ known, verifiers: [], audiences: ["wherry"], clock }));
+  const known = () => [staticToken(token, { name: "ann", groups: ["system:masters"] })];
+  const authenticate = createAuthenticator(
+    new BearerTokens({ staticTokens: known, verifiers: [], audiences: ["wherry"], clock }),
+  );
   const server = testServer({ ...options, core, audit, clock, authenticate });
   return { ...server, events: () => lines.splice(0).map((line) => JSON.parse(line)) };
 }
@@ -141,7 +143,7 @@ test("the audit log contains only what its policy specifies", async () => {
     responseStatus: { code: 200 },
   });
 
-  await server.fetchPlain("/api/v1/namespaces/default/secrets");
+  await server.fetchWithoutCredentials("/api/v1/namespaces/default/secrets");
   expect(server.events()).toMatchObject([{ user: { username: "system:anonymous" }, responseStatus: { code: 401 } }]);
 
   await fetch(`${pods}/web`, { method: "PUT", headers: json, body: JSON.stringify(pod("web", { metadata })) });

@@ -46,7 +46,7 @@ export class RequestControl {
   }
 
   begin(request: Request, peer: RequestContext["peer"]): RequestContext {
-    this.metrics.started();
+    this.metrics.recordStart();
     const clientAuditId = request.headers.get("audit-id");
     const id = clientAuditId !== null && /^[\w-]{1,64}$/.test(clientAuditId) ? clientAuditId : this.#nextId();
     const url = new URL(request.url);
@@ -67,8 +67,8 @@ export class RequestControl {
     ];
     const lines = [
       ...gauge("nominal_limit_seats", ({ seats }) => seats),
-      ...gauge("current_executing_requests", ({ seated }) => seated),
-      ...gauge("current_inqueue_requests", ({ waiting }) => waiting),
+      ...gauge("current_executing_requests", ({ occupiedSeats }) => occupiedSeats),
+      ...gauge("current_inqueue_requests", ({ queuedCount }) => queuedCount),
       "# TYPE process_cpu_seconds_total counter",
       `process_cpu_seconds_total ${(user + system) / 1e6}`,
       "# TYPE process_resident_memory_bytes gauge",
@@ -111,11 +111,18 @@ export class RequestControl {
     // Administrators are exempt regardless of the FlowSchemas, so that they can always repair the configuration.
     const isExempt = flowControl === undefined || isMaster(identity);
     if (isExempt && audit === undefined) return handle();
-    return this.#serveControlled(ctx, request, identity, handle, caller, isExempt ? undefined : flowControl);
+    return this.#serveWithFlowControlAndAudit(
+      ctx,
+      request,
+      identity,
+      handle,
+      caller,
+      isExempt ? undefined : flowControl,
+    );
   }
 
   /** Runs the handler with flow control and auditing. Requests that need neither skip this slower path. */
-  async #serveControlled(
+  async #serveWithFlowControlAndAudit(
     ctx: RequestContext,
     request: Request,
     identity: Identity,
@@ -131,27 +138,27 @@ export class RequestControl {
       const admission = flowControl.admit(attributes, isStream);
       ticket = admission instanceof Promise ? await admission : admission;
       ctx.admittedMs = this.#options.clock.monotonicMs();
-      ctx.flow = ticket;
+      ctx.flowControlUids = ticket;
     }
     const auditRecord = audit?.begin(ctx, request, attributes, caller);
     try {
       const response = await handle();
       if (ctx.isTimedOut) throw timeoutError();
       if (isStream || auditRecord) {
-        auditRecord?.responded(response.status, isStream);
-        const { leave } = ticket ?? {};
+        auditRecord?.recordResponse(response.status, isStream);
+        const { release } = ticket ?? {};
         ticket = undefined;
         whenWritten(response, () => {
-          leave?.();
-          auditRecord?.written();
+          release?.();
+          auditRecord?.complete();
         });
       }
       return response;
     } catch (error) {
-      auditRecord?.failed(error);
+      auditRecord?.recordFailure(error);
       throw error;
     } finally {
-      ticket?.leave();
+      ticket?.release();
     }
   }
 
@@ -171,14 +178,14 @@ export class RequestControl {
     try {
       response = await handle();
     } catch (error) {
-      auditRecord?.failed(error);
-      ticket?.leave();
+      auditRecord?.recordFailure(error);
+      ticket?.release();
       throw error;
     }
-    auditRecord?.responded(response instanceof Response ? response.status : 101, !(response instanceof Response));
+    auditRecord?.recordResponse(response instanceof Response ? response.status : 101, !(response instanceof Response));
     const complete = () => {
-      auditRecord?.written();
-      ticket?.leave();
+      auditRecord?.complete();
+      ticket?.release();
     };
     if (response instanceof Response) complete();
     else if ("protocol" in response) {
@@ -195,9 +202,9 @@ export class RequestControl {
     const isSwitch = !(response instanceof Response);
     if (!isSwitch) {
       response.headers.set("audit-id", ctx.id);
-      if (ctx.flow) {
-        response.headers.set("x-kubernetes-pf-flowschema-uid", ctx.flow.flowSchema);
-        response.headers.set("x-kubernetes-pf-prioritylevel-uid", ctx.flow.priorityLevel);
+      if (ctx.flowControlUids) {
+        response.headers.set("x-kubernetes-pf-flowschema-uid", ctx.flowControlUids.flowSchema);
+        response.headers.set("x-kubernetes-pf-prioritylevel-uid", ctx.flowControlUids.priorityLevel);
       }
     }
     const code = isSwitch ? 101 : response.status;
@@ -205,12 +212,12 @@ export class RequestControl {
     // A request that failed authentication never reached `serve`, so audit it here.
     if (code === 401 && ctx.identity === undefined && this.#options.audit) {
       const attributes = requestAttributes(request.method, ctx, anonymous);
-      this.#options.audit.begin(ctx, request, attributes, anonymous)?.failed(unauthorizedError());
+      this.#options.audit.begin(ctx, request, attributes, anonymous)?.recordFailure(unauthorizedError());
     }
-    const { path, url, receivedMs } = ctx;
+    const { servedPath, url, receivedMs } = ctx;
     const isStream = isSwitch || ctx.isStream;
     const tookMs = clock.monotonicMs() - receivedMs;
-    this.metrics.finished(request.method, path, isStream, code, tookMs);
+    this.metrics.recordFinish(request.method, servedPath, isStream, code, tookMs);
     log.debug("request", { method: request.method, path: url.pathname, code });
     if (tookMs < slowMs || isStream) return response;
     log.info("a request was slow", {
@@ -245,7 +252,7 @@ function isLongRunning(method: string, url: URL, path: ResourcePath | undefined)
   if (path.subresource !== undefined) return streamingSubresources.has(path.subresource);
   const hasWatchParameter =
     method === "GET" && url.search.includes("watch=") && isTrue(url.searchParams.get("watch") ?? "");
-  return path.watch || hasWatchParameter;
+  return path.isLegacyWatch || hasWatchParameter;
 }
 
 /** The attributes that RBAC, FlowSchemas and audit policies match against. */

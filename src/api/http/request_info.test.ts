@@ -1,7 +1,13 @@
 import { expect, test } from "bun:test";
 import { parseResourcePath } from "./request_info.ts";
 
-const defaults = { namespace: undefined, name: undefined, subresource: undefined, rest: "", watch: false };
+const defaults = {
+  namespace: undefined,
+  name: undefined,
+  subresource: undefined,
+  trailingPath: "",
+  isLegacyWatch: false,
+};
 
 test.each([
   ["/api/v1/pods", { group: "", version: "v1", plural: "pods", ...defaults }],
@@ -21,7 +27,7 @@ test.each([
   ],
   [
     "/api/v1/watch/namespaces/a/pods/b",
-    { ...defaults, group: "", version: "v1", plural: "pods", namespace: "a", name: "b", watch: true },
+    { ...defaults, group: "", version: "v1", plural: "pods", namespace: "a", name: "b", isLegacyWatch: true },
   ],
   [
     "/api/v1/namespaces/a/pods/b/proxy/x/y%20z",
@@ -33,7 +39,7 @@ test.each([
       namespace: "a",
       name: "b",
       subresource: "proxy",
-      rest: "x/y z",
+      trailingPath: "x/y z",
     },
   ],
 ])("%s is parsed", (path, expected) => {

@@ -7,9 +7,9 @@ export interface ResourcePath {
   readonly name: string | undefined;
   readonly subresource: string | undefined;
   /** The path after the subresource, which pods/proxy forwards. */
-  readonly rest: string;
+  readonly trailingPath: string;
   /** Whether the path has the deprecated /api/v1/watch/... form. */
-  readonly watch: boolean;
+  readonly isLegacyWatch: boolean;
 }
 
 /** The subresources of a Namespace. Any other segment after a namespace's name is a namespaced resource. */
@@ -32,8 +32,8 @@ export function parseResourcePath(pathname: string): ResourcePath | undefined {
   else if (root !== "api") return undefined;
   const version = segments.shift();
   if (version === undefined || (root === "apis" && group === "")) return undefined;
-  const watch = segments[0] === "watch";
-  if (watch) segments.shift();
+  const isLegacyWatch = segments[0] === "watch";
+  if (isLegacyWatch) segments.shift();
 
   let namespace: string | undefined;
   if (segments[0] === "namespaces" && segments.length > 2 && !namespaceSubresources.has(segments[2] ?? "")) {
@@ -42,5 +42,5 @@ export function parseResourcePath(pathname: string): ResourcePath | undefined {
   }
   const [plural, name, subresource, ...rest] = segments;
   if (plural === undefined) return undefined;
-  return { group, version, plural, namespace, name, subresource, rest: rest.join("/"), watch };
+  return { group, version, plural, namespace, name, subresource, trailingPath: rest.join("/"), isLegacyWatch };
 }

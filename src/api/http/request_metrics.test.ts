@@ -8,8 +8,8 @@ test("unknown methods share one series", () => {
   const metrics = new RequestMetrics();
   const path = parseResourcePath("/api/v1/namespaces/default/pods/web");
   for (const method of ["GET", "ONE", 'TWO",evil="', "THREE"]) {
-    metrics.started();
-    metrics.finished(method, path, false, 401, 30);
+    metrics.recordStart();
+    metrics.recordFinish(method, path, false, 401, 30);
   }
   const lines = metrics.text("v1").split("\n");
   expect(lines.filter((line) => line.startsWith("apiserver_request_total{"))).toEqual([

@@ -13,10 +13,10 @@ const terminationCodes: ReadonlySet<number> = new Set([429, 504]);
 
 interface RequestCounters {
   /** Response counts by status code. */
-  readonly codes: Map<number, number>;
+  readonly countsByCode: Map<number, number>;
   /** Non-cumulative counts for `buckets`, followed by the count for +Inf. */
-  readonly counts: number[];
-  sum: number;
+  readonly bucketCounts: number[];
+  totalSeconds: number;
 }
 
 /** Request metrics for /metrics, with the names and labels of kube-apiserver, which dashboards query. */
@@ -25,7 +25,7 @@ export class RequestMetrics {
   readonly #requests = new Map<string, RequestCounters>();
   #inFlight = 0;
 
-  started(): void {
+  recordStart(): void {
     this.#inFlight++;
   }
 
@@ -33,21 +33,21 @@ export class RequestMetrics {
    * Records a finished request. Pass `path` only if the resource type exists, because otherwise any client could create
    * arbitrary label values.
    */
-  finished(method: string, path: ResourcePath | undefined, isStream: boolean, code: number, tookMs: number): void {
+  recordFinish(method: string, path: ResourcePath | undefined, isStream: boolean, code: number, tookMs: number): void {
     this.#inFlight--;
     const labels = labelsOf(methods.has(method) ? method : "other", path, isStream);
     let series = this.#requests.get(labels);
     if (series === undefined) {
-      series = { codes: new Map(), counts: new Array(buckets.length + 1).fill(0), sum: 0 };
+      series = { countsByCode: new Map(), bucketCounts: new Array(buckets.length + 1).fill(0), totalSeconds: 0 };
       this.#requests.set(labels, series);
     }
-    series.codes.set(code, (series.codes.get(code) ?? 0) + 1);
+    series.countsByCode.set(code, (series.countsByCode.get(code) ?? 0) + 1);
     if (isStream) return;
     const seconds = tookMs / 1000;
     let at = 0;
     while (at < buckets.length && seconds > (buckets[at] ?? 0)) at++;
-    series.counts[at] = (series.counts[at] ?? 0) + 1;
-    series.sum += seconds;
+    series.bucketCounts[at] = (series.bucketCounts[at] ?? 0) + 1;
+    series.totalSeconds += seconds;
   }
 
   /** Returns the metrics in Prometheus' text format. */
@@ -61,13 +61,13 @@ export class RequestMetrics {
       `apiserver_current_inflight_requests ${this.#inFlight}`,
       "# HELP apiserver_request_total Completed requests, by verb, resource and code.",
       "# TYPE apiserver_request_total counter",
-      ...[...this.#requests].flatMap(([labels, { codes }]) =>
-        [...codes].map(([code, count]) => `apiserver_request_total{${labels},code="${code}"} ${count}`),
+      ...[...this.#requests].flatMap(([labels, { countsByCode }]) =>
+        [...countsByCode].map(([code, count]) => `apiserver_request_total{${labels},code="${code}"} ${count}`),
       ),
       "# HELP apiserver_request_terminations_total Requests that were throttled or timed out to protect the server.",
       "# TYPE apiserver_request_terminations_total counter",
-      ...[...this.#requests].flatMap(([labels, { codes }]) =>
-        [...codes].flatMap(([code, count]) =>
+      ...[...this.#requests].flatMap(([labels, { countsByCode }]) =>
+        [...countsByCode].flatMap(([code, count]) =>
           terminationCodes.has(code) ? [`apiserver_request_terminations_total{${labels},code="${code}"} ${count}`] : [],
         ),
       ),
@@ -83,14 +83,14 @@ export class RequestMetrics {
   *#histogram(name: string, help: string): Generator<string> {
     yield `# HELP ${name} ${help}`;
     yield `# TYPE ${name} histogram`;
-    for (const [labels, { counts, sum }] of this.#requests) {
-      if (counts.every((count) => count === 0)) continue;
+    for (const [labels, { bucketCounts, totalSeconds }] of this.#requests) {
+      if (bucketCounts.every((count) => count === 0)) continue;
       let total = 0;
-      for (const [at, count] of counts.entries()) {
+      for (const [at, count] of bucketCounts.entries()) {
         total += count;
         yield `${name}_bucket{${labels},le="${buckets[at] ?? "+Inf"}"} ${total}`;
       }
-      yield `${name}_sum{${labels}} ${sum}`;
+      yield `${name}_sum{${labels}} ${totalSeconds}`;
       yield `${name}_count{${labels}} ${total}`;
     }
   }

@@ -38,7 +38,8 @@ export function kindOfPath(options: HttpOptions, path: ResourcePath): AnyKind | 
   if (!kind) return undefined;
   if (path.namespace !== undefined && !kind.namespaced) return undefined;
   // A namespaced object needs its namespace in the path. A list may span all namespaces.
-  if (path.name !== undefined && kind.namespaced && path.namespace === undefined && !path.watch) return undefined;
+  if (path.name !== undefined && kind.namespaced && path.namespace === undefined && !path.isLegacyWatch)
+    return undefined;
   if (path.subresource !== undefined && !subresourcesOf(kind).some(({ name }) => name === path.subresource))
     return undefined;
   return kind;
@@ -84,19 +85,19 @@ export async function serveResource(options: HttpContext, resource: ResourceRequ
     name,
     subresource,
     query,
-    byPages: isJson,
+    allowsStreaming: isJson,
     userAgent: request.headers.get("user-agent")?.split("/")[0],
     ...(await bodyOf(options, resource, verb, query)),
   });
   if (isJson && options.jsonBytes) {
-    const { object, rest } = result;
+    const { object, remainingPages } = result;
     const listOptions = { includesKinds: kind.custom !== undefined };
-    if (isLongList(object, rest !== undefined))
+    if (isLongList(object, remainingPages !== undefined))
       return compressResponse(
         request,
         await prettyPrinted(
           url,
-          streamResponse(listStream(object, options.jsonBytes, listOptions, rest), result.warnings),
+          streamResponse(listStream(object, options.jsonBytes, listOptions, remainingPages), result.warnings),
         ),
       );
     const bytes = isItemList(object)
@@ -110,7 +111,7 @@ export async function serveResource(options: HttpContext, resource: ResourceRequ
     });
     return compressResponse(request, await prettyPrinted(url, response));
   }
-  const responseObject = represent(result.object, resource, options, query, representation);
+  const responseObject = toRepresentation(result.object, resource, options, query, representation);
   if (format === "protobuf")
     return compressResponse(request, protobufResponse(options.kinds, result.code, responseObject, result.warnings));
   return prettyPrinted(url, objectResponse(result.code, responseObject, format, result.warnings));
@@ -139,7 +140,7 @@ async function bodyOf(
     expectedKind: isDeletion ? "DeleteOptions" : objectKind,
     findDuplicates: query.fieldValidation !== "Ignore" && !isDeletion,
   };
-  if (body.length > throttledBodyBytes) await options.throttle.next(identity.name);
+  if (body.length > throttledBodyBytes) await options.throttle.acquire(identity.name);
   if (verb === "patch") {
     const { value, problems, patchType } = decodePatch(body, context);
     return { body: value, decodeProblems: problems, patchType };
@@ -158,7 +159,7 @@ function deleteOptionsOf(query: Readonly<Record<string, string>>): unknown {
   return Object.keys(options).length > 0 ? options : undefined;
 }
 
-function represent(
+function toRepresentation(
   object: unknown,
   { kind, path }: ResourceRequest,
   options: HttpOptions,
@@ -181,7 +182,7 @@ function withoutItemKinds(list: ItemList): unknown {
 }
 
 export function isWatch(method: string, path: ResourcePath, query: Readonly<Record<string, string>>): boolean {
-  return method === "GET" && (path.watch || (isTrue(query.watch) && path.name === undefined));
+  return method === "GET" && (path.isLegacyWatch || (isTrue(query.watch) && path.name === undefined));
 }
 
 function serveWatch(
@@ -216,16 +217,16 @@ function serveWatch(
     clock: options.clock,
     log: options.log,
     timeoutSeconds: secondsOf(query.timeoutSeconds),
-    disconnected: request.signal,
-    warnings: kind.deprecation ? [kind.deprecation] : [],
-    start: (signal, dropped) =>
+    disconnectSignal: request.signal,
+    warnings: kind.deprecationWarning ? [kind.deprecationWarning] : [],
+    start: (signal, onDropped) =>
       options.core.watch(
         {
           identity,
           resource: { group, version, plural },
           namespace,
           query: fieldSelector === "" ? query : { ...query, fieldSelector },
-          dropped,
+          onDropped,
         },
         signal,
       ),
@@ -245,7 +246,8 @@ export function attributesOf(
 ): ResourceAttributes {
   const { group, plural, subresource, namespace, name } = path;
   const isRead = method === "GET" || method === "HEAD";
-  const verb = isRead && (path.watch || (name === undefined && isTrue(query.watch))) ? "watch" : verbOf(method, path);
+  const verb =
+    isRead && (path.isLegacyWatch || (name === undefined && isTrue(query.watch))) ? "watch" : verbOf(method, path);
   const { fieldSelector } = query;
   const objectName = name === undefined && isRead && fieldSelector ? selectedName(fieldSelector) : name;
   return {

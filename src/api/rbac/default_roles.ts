@@ -1,6 +1,6 @@
 /**
  * Kubernetes' default roles and bindings, plus Wherry's own, which have the name prefix "wherry:". Each rule is written
- * as `on(verbs, apiGroups, resources)`, with space-separated lists. scripts/kubernetes_api/default_roles.test.ts
+ * as `allow(verbs, apiGroups, resources)`, with space-separated lists. scripts/kubernetes_api/default_roles.test.ts
  * compares the roles with the pinned Kubernetes release.
  */
 import { gatewayGroup } from "../../kinds/gateway/gateway_kind.ts";
@@ -11,171 +11,187 @@ import type { RoleBinding } from "../../kinds/rbac/role_binding.ts";
 import { type RoleRef, rbacGroup, type Subject } from "../../kinds/rbac/subject.ts";
 import { controllerRules } from "./default_controller_roles.ts";
 import { nodeRules } from "./node_rules.ts";
-import { allVerbs, eventsRule, on, onNamed, paths, type RuleSpec, read, readWrite, write } from "./rule_builders.ts";
+import {
+  allow,
+  allowNamed,
+  allowPaths,
+  allVerbs,
+  eventsRule,
+  type RuleSpec,
+  read,
+  readWrite,
+  write,
+} from "./rule_builders.ts";
 
 const certificatesGroup = "certificates.k8s.io";
 const kubeletSigner = "kubernetes.io/kube-apiserver-client-kubelet";
 
 const viewRules: readonly RuleSpec[] = [
-  on(read, "", "pods replicationcontrollers replicationcontrollers/scale serviceaccounts services services/status"),
-  on(read, "", "endpoints persistentvolumeclaims persistentvolumeclaims/status configmaps"),
-  on(read, "", "limitranges resourcequotas bindings events pods/status resourcequotas/status namespaces/status"),
-  on(read, "", "replicationcontrollers/status pods/log"),
+  allow(read, "", "pods replicationcontrollers replicationcontrollers/scale serviceaccounts services services/status"),
+  allow(read, "", "endpoints persistentvolumeclaims persistentvolumeclaims/status configmaps"),
+  allow(read, "", "limitranges resourcequotas bindings events pods/status resourcequotas/status namespaces/status"),
+  allow(read, "", "replicationcontrollers/status pods/log"),
   // Through a RoleBinding, this grants access only to the binding's namespace.
-  on(read, "", "namespaces"),
-  on(read, "discovery.k8s.io", "endpointslices"),
-  on(
+  allow(read, "", "namespaces"),
+  allow(read, "discovery.k8s.io", "endpointslices"),
+  allow(
     read,
     "apps",
     "controllerrevisions statefulsets statefulsets/status statefulsets/scale daemonsets daemonsets/status",
   ),
-  on(read, "apps", "deployments deployments/status deployments/scale replicasets replicasets/status replicasets/scale"),
-  on(read, "autoscaling", "horizontalpodautoscalers horizontalpodautoscalers/status"),
-  on(read, "batch", "jobs jobs/status cronjobs cronjobs/status"),
-  on(read, "extensions", "daemonsets daemonsets/status deployments deployments/scale deployments/status ingresses"),
-  on(read, "extensions", "ingresses/status replicasets replicasets/scale replicasets/status networkpolicies"),
-  on(read, "extensions", "replicationcontrollers/scale"),
-  on(read, "policy", "poddisruptionbudgets poddisruptionbudgets/status"),
-  on(read, "networking.k8s.io", "networkpolicies ingresses ingresses/status"),
-  on(read, "events.k8s.io", "events"),
-  on(read, "resource.k8s.io", "resourceclaims resourceclaims/status resourceclaimtemplates"),
+  allow(
+    read,
+    "apps",
+    "deployments deployments/status deployments/scale replicasets replicasets/status replicasets/scale",
+  ),
+  allow(read, "autoscaling", "horizontalpodautoscalers horizontalpodautoscalers/status"),
+  allow(read, "batch", "jobs jobs/status cronjobs cronjobs/status"),
+  allow(read, "extensions", "daemonsets daemonsets/status deployments deployments/scale deployments/status ingresses"),
+  allow(read, "extensions", "ingresses/status replicasets replicasets/scale replicasets/status networkpolicies"),
+  allow(read, "extensions", "replicationcontrollers/scale"),
+  allow(read, "policy", "poddisruptionbudgets poddisruptionbudgets/status"),
+  allow(read, "networking.k8s.io", "networkpolicies ingresses ingresses/status"),
+  allow(read, "events.k8s.io", "events"),
+  allow(read, "resource.k8s.io", "resourceclaims resourceclaims/status resourceclaimtemplates"),
 ];
 
 const editRules: readonly RuleSpec[] = [
-  on(read, "", "pods/attach pods/proxy pods/exec pods/portforward secrets services/proxy"),
-  on("impersonate", "", "serviceaccounts"),
-  on(write, "", "pods pods/attach pods/proxy pods/exec pods/portforward"),
-  on("create", "", "pods/eviction"),
-  on(write, "", "replicationcontrollers replicationcontrollers/scale serviceaccounts services services/proxy"),
-  on(write, "", "persistentvolumeclaims configmaps secrets events"),
-  on("create", "", "serviceaccounts/token"),
-  on(write, "apps", "statefulsets statefulsets/scale daemonsets deployments deployments/scale deployments/rollback"),
-  on(write, "apps", "replicasets replicasets/scale"),
-  on(write, "autoscaling", "horizontalpodautoscalers"),
-  on(write, "batch", "jobs cronjobs"),
-  on(write, "extensions", "daemonsets deployments deployments/scale deployments/rollback ingresses replicasets"),
-  on(write, "extensions", "replicasets/scale replicationcontrollers/scale networkpolicies"),
-  on(write, "policy", "poddisruptionbudgets"),
-  on(write, "networking.k8s.io", "networkpolicies ingresses"),
-  on(readWrite, "coordination.k8s.io", "leases"),
-  on(write, "events.k8s.io", "events"),
-  on(write, "resource.k8s.io", "resourceclaims resourceclaimtemplates"),
+  allow(read, "", "pods/attach pods/proxy pods/exec pods/portforward secrets services/proxy"),
+  allow("impersonate", "", "serviceaccounts"),
+  allow(write, "", "pods pods/attach pods/proxy pods/exec pods/portforward"),
+  allow("create", "", "pods/eviction"),
+  allow(write, "", "replicationcontrollers replicationcontrollers/scale serviceaccounts services services/proxy"),
+  allow(write, "", "persistentvolumeclaims configmaps secrets events"),
+  allow("create", "", "serviceaccounts/token"),
+  allow(write, "apps", "statefulsets statefulsets/scale daemonsets deployments deployments/scale deployments/rollback"),
+  allow(write, "apps", "replicasets replicasets/scale"),
+  allow(write, "autoscaling", "horizontalpodautoscalers"),
+  allow(write, "batch", "jobs cronjobs"),
+  allow(write, "extensions", "daemonsets deployments deployments/scale deployments/rollback ingresses replicasets"),
+  allow(write, "extensions", "replicasets/scale replicationcontrollers/scale networkpolicies"),
+  allow(write, "policy", "poddisruptionbudgets"),
+  allow(write, "networking.k8s.io", "networkpolicies ingresses"),
+  allow(readWrite, "coordination.k8s.io", "leases"),
+  allow(write, "events.k8s.io", "events"),
+  allow(write, "resource.k8s.io", "resourceclaims resourceclaimtemplates"),
 ];
 
 const schedulerRules: readonly RuleSpec[] = [
   eventsRule,
-  on("create", "coordination.k8s.io", "leases"),
-  onNamed("get update list watch", "coordination.k8s.io", "leases", "kube-scheduler"),
-  on(readWrite, "coordination.k8s.io", "leasecandidates"),
-  on(read, "", "nodes"),
-  on("get list watch delete", "", "pods"),
-  on("create", "", "pods/binding bindings"),
-  on("patch update", "", "pods/status"),
-  on(read, "", "services replicationcontrollers"),
-  on(read, "apps extensions", "replicasets"),
-  on(read, "apps", "statefulsets"),
-  on(read, "policy", "poddisruptionbudgets"),
-  on(read, "", "persistentvolumeclaims persistentvolumes"),
-  on("create", "authentication.k8s.io", "tokenreviews"),
-  on("create", "authorization.k8s.io", "subjectaccessreviews"),
-  on(read, "storage.k8s.io", "csinodes"),
-  on(read, "storage.k8s.io", "volumeattachments"),
-  on(read, "", "namespaces"),
-  on(read, "storage.k8s.io", "csidrivers"),
-  on(read, "storage.k8s.io", "csistoragecapacities"),
-  on(read, "resource.k8s.io", "deviceclasses"),
-  on(`${read} create update patch delete`, "resource.k8s.io", "resourceclaims"),
-  on("update patch", "resource.k8s.io", "resourceclaims/binding"),
-  on(`${read} update patch`, "resource.k8s.io", "resourceclaims/status"),
-  on("update", "", "pods/finalizers"),
-  on(read, "resource.k8s.io", "resourceslices devicetaintrules"),
+  allow("create", "coordination.k8s.io", "leases"),
+  allowNamed("get update list watch", "coordination.k8s.io", "leases", "kube-scheduler"),
+  allow(readWrite, "coordination.k8s.io", "leasecandidates"),
+  allow(read, "", "nodes"),
+  allow("get list watch delete", "", "pods"),
+  allow("create", "", "pods/binding bindings"),
+  allow("patch update", "", "pods/status"),
+  allow(read, "", "services replicationcontrollers"),
+  allow(read, "apps extensions", "replicasets"),
+  allow(read, "apps", "statefulsets"),
+  allow(read, "policy", "poddisruptionbudgets"),
+  allow(read, "", "persistentvolumeclaims persistentvolumes"),
+  allow("create", "authentication.k8s.io", "tokenreviews"),
+  allow("create", "authorization.k8s.io", "subjectaccessreviews"),
+  allow(read, "storage.k8s.io", "csinodes"),
+  allow(read, "storage.k8s.io", "volumeattachments"),
+  allow(read, "", "namespaces"),
+  allow(read, "storage.k8s.io", "csidrivers"),
+  allow(read, "storage.k8s.io", "csistoragecapacities"),
+  allow(read, "resource.k8s.io", "deviceclasses"),
+  allow(`${read} create update patch delete`, "resource.k8s.io", "resourceclaims"),
+  allow("update patch", "resource.k8s.io", "resourceclaims/binding"),
+  allow(`${read} update patch`, "resource.k8s.io", "resourceclaims/status"),
+  allow("update", "", "pods/finalizers"),
+  allow(read, "resource.k8s.io", "resourceslices devicetaintrules"),
 ];
 
-const leaderLockRules = [on(`${read} create update`, "coordination.k8s.io", "leases leasecandidates")];
+const leaderLockRules = [allow(`${read} create update`, "coordination.k8s.io", "leases leasecandidates")];
 
 const healthPaths = "/livez /readyz /healthz";
 const issuerPaths =
   "/.well-known/openid-configuration /.well-known/openid-configuration/ /openid/v1/jwks /openid/v1/jwks/";
 
 const clusterRules: Readonly<Record<string, readonly RuleSpec[]>> = {
-  "cluster-admin": [on(allVerbs, "*", "*"), paths(allVerbs, "*")],
-  "system:discovery": [paths("get", `${healthPaths} /version /version/ /openapi /openapi/* /api /api/* /apis /apis/*`)],
+  "cluster-admin": [allow(allVerbs, "*", "*"), allowPaths(allVerbs, "*")],
+  "system:discovery": [
+    allowPaths("get", `${healthPaths} /version /version/ /openapi /openapi/* /api /api/* /apis /apis/*`),
+  ],
   "system:monitoring": [
-    paths("get", `/metrics /metrics/slis ${healthPaths} /livez/* /readyz/* /healthz/* /flagz /statusz`),
-    on("get", "", "nodes/metrics"),
+    allowPaths("get", `/metrics /metrics/slis ${healthPaths} /livez/* /readyz/* /healthz/* /flagz /statusz`),
+    allow("get", "", "nodes/metrics"),
   ],
   "system:basic-user": [
-    on("create", "authorization.k8s.io", "selfsubjectaccessreviews selfsubjectrulesreviews"),
-    on("create", "authentication.k8s.io", "selfsubjectreviews"),
+    allow("create", "authorization.k8s.io", "selfsubjectaccessreviews selfsubjectrulesreviews"),
+    allow("create", "authentication.k8s.io", "selfsubjectreviews"),
   ],
-  "system:public-info-viewer": [paths("get", `${healthPaths} /version /version/`)],
-  "system:heapster": [on(read, "", "events pods nodes namespaces"), on(read, "extensions", "deployments")],
+  "system:public-info-viewer": [allowPaths("get", `${healthPaths} /version /version/`)],
+  "system:heapster": [allow(read, "", "events pods nodes namespaces"), allow(read, "extensions", "deployments")],
   "system:node": nodeRules,
-  "system:node-problem-detector": [on("get", "", "nodes"), on("patch", "", "nodes/status"), eventsRule],
-  "system:node-bootstrapper": [on(`create ${read}`, certificatesGroup, "certificatesigningrequests")],
+  "system:node-problem-detector": [allow("get", "", "nodes"), allow("patch", "", "nodes/status"), eventsRule],
+  "system:node-bootstrapper": [allow(`create ${read}`, certificatesGroup, "certificatesigningrequests")],
   "system:auth-delegator": [
-    on("create", "authentication.k8s.io", "tokenreviews"),
-    on("create", "authorization.k8s.io", "subjectaccessreviews"),
+    allow("create", "authentication.k8s.io", "tokenreviews"),
+    allow("create", "authorization.k8s.io", "subjectaccessreviews"),
   ],
-  "system:kube-aggregator": [on(read, "", "services endpoints")],
+  "system:kube-aggregator": [allow(read, "", "services endpoints")],
   "system:kube-controller-manager": [
     eventsRule,
-    on("create", "coordination.k8s.io", "leases"),
-    onNamed("get update", "coordination.k8s.io", "leases", "kube-controller-manager"),
-    on("create", "", "secrets serviceaccounts"),
-    on("delete", "", "secrets"),
-    on("get", "", "namespaces secrets serviceaccounts configmaps"),
-    on("update", "", "secrets serviceaccounts"),
-    on("create", "authentication.k8s.io", "tokenreviews"),
-    on("create", "authorization.k8s.io", "subjectaccessreviews"),
-    on("list watch", "*", "*"),
-    on("create", "", "serviceaccounts/token"),
+    allow("create", "coordination.k8s.io", "leases"),
+    allowNamed("get update", "coordination.k8s.io", "leases", "kube-controller-manager"),
+    allow("create", "", "secrets serviceaccounts"),
+    allow("delete", "", "secrets"),
+    allow("get", "", "namespaces secrets serviceaccounts configmaps"),
+    allow("update", "", "secrets serviceaccounts"),
+    allow("create", "authentication.k8s.io", "tokenreviews"),
+    allow("create", "authorization.k8s.io", "subjectaccessreviews"),
+    allow("list watch", "*", "*"),
+    allow("create", "", "serviceaccounts/token"),
   ],
-  "system:kube-dns": [on("list watch", "", "endpoints services")],
+  "system:kube-dns": [allow("list watch", "", "endpoints services")],
   "system:persistent-volume-provisioner": [
-    on(`${read} create delete`, "", "persistentvolumes"),
-    on(`${read} update`, "", "persistentvolumeclaims"),
-    on(read, "storage.k8s.io", "storageclasses"),
-    on("watch", "", "events"),
+    allow(`${read} create delete`, "", "persistentvolumes"),
+    allow(`${read} update`, "", "persistentvolumeclaims"),
+    allow(read, "storage.k8s.io", "storageclasses"),
+    allow("watch", "", "events"),
     eventsRule,
   ],
   "system:certificates.k8s.io:certificatesigningrequests:nodeclient": [
-    on("create", certificatesGroup, "certificatesigningrequests/nodeclient"),
+    allow("create", certificatesGroup, "certificatesigningrequests/nodeclient"),
   ],
   "system:certificates.k8s.io:certificatesigningrequests:selfnodeclient": [
-    on("create", certificatesGroup, "certificatesigningrequests/selfnodeclient"),
+    allow("create", certificatesGroup, "certificatesigningrequests/selfnodeclient"),
   ],
   "system:volume-scheduler": [
-    on(`${read} update patch`, "", "persistentvolumes"),
-    on(read, "storage.k8s.io", "storageclasses"),
-    on(`${read} update patch`, "", "persistentvolumeclaims"),
+    allow(`${read} update patch`, "", "persistentvolumes"),
+    allow(read, "storage.k8s.io", "storageclasses"),
+    allow(`${read} update patch`, "", "persistentvolumeclaims"),
   ],
   "system:certificates.k8s.io:legacy-unknown-approver": [
-    onNamed("approve", certificatesGroup, "signers", "kubernetes.io/legacy-unknown"),
+    allowNamed("approve", certificatesGroup, "signers", "kubernetes.io/legacy-unknown"),
   ],
   "system:certificates.k8s.io:kubelet-serving-approver": [
-    onNamed("approve", certificatesGroup, "signers", "kubernetes.io/kubelet-serving"),
+    allowNamed("approve", certificatesGroup, "signers", "kubernetes.io/kubelet-serving"),
   ],
   "system:certificates.k8s.io:kube-apiserver-client-approver": [
-    onNamed("approve", certificatesGroup, "signers", "kubernetes.io/kube-apiserver-client"),
+    allowNamed("approve", certificatesGroup, "signers", "kubernetes.io/kube-apiserver-client"),
   ],
   "system:certificates.k8s.io:kube-apiserver-client-kubelet-approver": [
-    onNamed("approve", certificatesGroup, "signers", kubeletSigner),
+    allowNamed("approve", certificatesGroup, "signers", kubeletSigner),
   ],
-  "system:service-account-issuer-discovery": [paths("get", issuerPaths)],
-  "system:cluster-trust-bundle-discovery": [on(read, "certificates.k8s.io", "clustertrustbundles")],
+  "system:service-account-issuer-discovery": [allowPaths("get", issuerPaths)],
+  "system:cluster-trust-bundle-discovery": [allow(read, "certificates.k8s.io", "clustertrustbundles")],
   "system:kubelet-api-admin": [
-    on(read, "", "nodes"),
-    on("proxy", "", "nodes"),
-    on(allVerbs, "", "nodes/proxy nodes/metrics nodes/stats nodes/log"),
-    on(allVerbs, "", "nodes/pods nodes/healthz nodes/configz"),
+    allow(read, "", "nodes"),
+    allow("proxy", "", "nodes"),
+    allow(allVerbs, "", "nodes/proxy nodes/metrics nodes/stats nodes/log"),
+    allow(allVerbs, "", "nodes/pods nodes/healthz nodes/configz"),
   ],
   "system:node-proxier": [
-    on("list watch", "", "services endpoints"),
-    on(read, "", "nodes"),
+    allow("list watch", "", "services endpoints"),
+    allow(read, "", "nodes"),
     eventsRule,
-    on("list watch", "networking.k8s.io", "servicecidrs"),
-    on("list watch", "discovery.k8s.io", "endpointslices"),
+    allow("list watch", "networking.k8s.io", "servicecidrs"),
+    allow("list watch", "discovery.k8s.io", "endpointslices"),
   ],
   "system:kube-scheduler": schedulerRules,
   /**
@@ -183,19 +199,19 @@ const clusterRules: Readonly<Record<string, readonly RuleSpec[]>> = {
    * node.
    */
   "wherry:servers": [
-    on("get create", "", "pods/log pods/exec pods/attach pods/portforward"),
-    on(allVerbs, "", "nodes/proxy"),
-    on("list", "", "events"),
+    allow("get create", "", "pods/log pods/exec pods/attach pods/portforward"),
+    allow(allVerbs, "", "nodes/proxy"),
+    allow("list", "", "events"),
   ],
   /** Wherry-specific. Lets a user build images. It is not part of `edit` or `admin`, and is bound to no one. */
-  "wherry:builder": [on("create", "wherry", "builds")],
+  "wherry:builder": [allow("create", "wherry", "builds")],
   /** Wherry-specific. Lets a node create and delete the volumes on its own disk. */
   "wherry:local-path": [
-    on(readWrite, "", "persistentvolumes"),
-    on(`${read} update`, "", "persistentvolumeclaims"),
-    on("update", "", "persistentvolumeclaims/status"),
-    on(read, "storage.k8s.io", "storageclasses"),
-    on(readWrite, "storage.k8s.io", "csistoragecapacities"),
+    allow(readWrite, "", "persistentvolumes"),
+    allow(`${read} update`, "", "persistentvolumeclaims"),
+    allow("update", "", "persistentvolumeclaims/status"),
+    allow(read, "storage.k8s.io", "storageclasses"),
+    allow(readWrite, "storage.k8s.io", "csistoragecapacities"),
     eventsRule,
   ],
   /**
@@ -203,10 +219,10 @@ const clusterRules: Readonly<Record<string, readonly RuleSpec[]>> = {
    * does not include the verbs impersonate and bind.
    */
   "wherry:controllers": [
-    on(readWrite, "*", "*"),
-    on("escalate", rbacGroup, "clusterroles"),
-    on("approve sign", certificatesGroup, "signers"),
-    onNamed("attest", certificatesGroup, "signers", "kubernetes.io/kube-apiserver-serving"),
+    allow(readWrite, "*", "*"),
+    allow("escalate", rbacGroup, "clusterroles"),
+    allow("approve sign", certificatesGroup, "signers"),
+    allowNamed("attest", certificatesGroup, "signers", "kubernetes.io/kube-apiserver-serving"),
   ],
 };
 
@@ -222,8 +238,8 @@ const aggregatedRoles: readonly {
   {
     name: "admin",
     rules: [
-      on("create", "authorization.k8s.io", "localsubjectaccessreviews"),
-      on(readWrite, rbacGroup, "roles rolebindings"),
+      allow("create", "authorization.k8s.io", "localsubjectaccessreviews"),
+      allow(readWrite, rbacGroup, "roles rolebindings"),
     ],
   },
   { name: "edit", aggregatedInto: "admin", rules: editRules },
@@ -249,9 +265,9 @@ const gatewayParents = "gateways listenersets referencegrants";
  * open ports, and ReferenceGrants, which let other namespaces refer to Services and Secrets.
  */
 const gatewayRules: Readonly<Record<string, RuleSpec>> = {
-  view: on(read, gatewayGroup, `${gatewayRoutes} ${gatewayParents}`),
-  edit: on(write, gatewayGroup, gatewayRoutes),
-  admin: on(write, gatewayGroup, gatewayParents),
+  view: allow(read, gatewayGroup, `${gatewayRoutes} ${gatewayParents}`),
+  edit: allow(write, gatewayGroup, gatewayRoutes),
+  admin: allow(write, gatewayGroup, gatewayParents),
 };
 
 export function defaultClusterRoles(): ClusterRole[] {
@@ -276,7 +292,7 @@ export function defaultClusterRoles(): ClusterRole[] {
     // metrics-server chart.
     {
       metadata: metadataOf("wherry:metrics-reader", { [aggregationLabel("view")]: "true" }),
-      rules: [on(read, "metrics.k8s.io", "pods nodes")()],
+      rules: [allow(read, "metrics.k8s.io", "pods nodes")()],
     },
   ];
 }
@@ -329,7 +345,7 @@ const namespacedRoles: readonly {
   {
     namespace: "kube-system",
     name: "extension-apiserver-authentication-reader",
-    rules: [onNamed(read, "", "configmaps", "extension-apiserver-authentication")],
+    rules: [allowNamed(read, "", "configmaps", "extension-apiserver-authentication")],
     subjects: [user("system:kube-controller-manager"), user("system:kube-scheduler")],
     binding: "system::extension-apiserver-authentication-reader",
   },
@@ -352,25 +368,25 @@ const namespacedRoles: readonly {
   {
     namespace: "kube-system",
     name: "system:controller:bootstrap-signer",
-    rules: [on(read, "", "secrets")],
+    rules: [allow(read, "", "secrets")],
     subjects: [systemServiceAccount("bootstrap-signer")],
   },
   {
     namespace: "kube-system",
     name: "system:controller:cloud-provider",
-    rules: [on(`create ${read}`, "", "configmaps")],
+    rules: [allow(`create ${read}`, "", "configmaps")],
     subjects: [systemServiceAccount("cloud-provider")],
   },
   {
     namespace: "kube-system",
     name: "system:controller:token-cleaner",
-    rules: [on(`${read} delete`, "", "secrets"), eventsRule],
+    rules: [allow(`${read} delete`, "", "secrets"), eventsRule],
     subjects: [systemServiceAccount("token-cleaner")],
   },
   {
     namespace: "kube-public",
     name: "system:controller:bootstrap-signer",
-    rules: [on(read, "", "configmaps"), onNamed("update", "", "configmaps", "cluster-info"), eventsRule],
+    rules: [allow(read, "", "configmaps"), allowNamed("update", "", "configmaps", "cluster-info"), eventsRule],
     subjects: [systemServiceAccount("bootstrap-signer")],
   },
 ];

@@ -116,7 +116,7 @@ export class NodeAuthorizer implements Authorizer {
     attributes: ResourceAttributes,
     uses: (references: PodReferences) => boolean,
   ): Decision {
-    return this.#allowNamedIfNeeded(node, attributes, (namespace) => this.#index.needs(node, namespace, uses));
+    return this.#allowNamedIfNeeded(node, attributes, (namespace) => this.#index.anyPodUses(node, namespace, uses));
   }
 
   #allowNamedIfNeeded(

@@ -5,9 +5,9 @@ import { Pod } from "../../kinds/core/pod.ts";
 import { checkMessage } from "../../kinds/machinery/check.ts";
 import { isRecord } from "../../lib/record.ts";
 import type { Fields, StoredObject } from "../registry/object.ts";
-import { type Follower, type FollowOptions, ObjectFollower } from "../registry/watch/object_follower.ts";
+import { type FollowOptions, ObjectFollower, type ObjectView } from "../registry/watch/object_follower.ts";
 
-interface KnownPod {
+interface IndexedPod {
   readonly uid: string;
   readonly generation: number | bigint | undefined;
   readonly namespace: string;
@@ -27,7 +27,7 @@ const stringField = (fields: unknown, key: string): string => {
 };
 
 /** The parts of a PersistentVolume that determine a node's access. */
-interface KnownVolume {
+interface IndexedVolume {
   /** The namespace and name of the bound PVC. */
   readonly namespace: string;
   readonly claim: string;
@@ -39,7 +39,7 @@ interface KnownVolume {
 
 const driverSecretFields = ["nodeStageSecretRef", "nodePublishSecretRef", "nodeExpandSecretRef"];
 
-function volumeOf(spec: unknown): KnownVolume {
+function volumeOf(spec: unknown): IndexedVolume {
   const claim = isRecord(spec) ? spec.claimRef : undefined;
   const csi = isRecord(spec) && isRecord(spec.csi) ? spec.csi : {};
   const secrets = driverSecretFields.flatMap((field) => {
@@ -58,17 +58,17 @@ function volumeOf(spec: unknown): KnownVolume {
  * Indexes pods by node, together with the objects that the pods refer to. The node authorizer uses it to decide what a
  * node may read.
  */
-export class NodeIndex implements Follower {
+export class NodeIndex implements ObjectView {
   /** Keyed by "NAMESPACE/NAME". */
-  readonly #pods = new Map<string, KnownPod>();
-  readonly #byNode = new Map<string, Set<KnownPod>>();
-  readonly #volumes = new Map<string, KnownVolume>();
+  readonly #pods = new Map<string, IndexedPod>();
+  readonly #podsByNode = new Map<string, Set<IndexedPod>>();
+  readonly #volumes = new Map<string, IndexedVolume>();
   /** The token audiences that each CSI driver requests. */
-  readonly #audiences = new Map<string, ReadonlySet<string>>();
+  readonly #audiencesByDriver = new Map<string, ReadonlySet<string>>();
   /** The node of each VolumeAttachment. */
-  readonly #attachments = new Map<string, string>();
+  readonly #nodeByAttachment = new Map<string, string>();
   /** The node of each PodCertificateRequest, by "NAMESPACE/NAME". */
-  readonly #certificateRequests = new Map<string, string>();
+  readonly #nodeByCertificateRequest = new Map<string, string>();
 
   set(object: StoredObject): void {
     const { kind, metadata, spec } = object as StoredObject & Readonly<Fields>;
@@ -78,24 +78,24 @@ export class NodeIndex implements Follower {
       return;
     }
     if (kind === "VolumeAttachment") {
-      this.#attachments.set(name, stringField(spec, "nodeName"));
+      this.#nodeByAttachment.set(name, stringField(spec, "nodeName"));
       return;
     }
     if (kind === "CSIDriver") {
       const requests = isRecord(spec) && Array.isArray(spec.tokenRequests) ? spec.tokenRequests : [];
-      this.#audiences.set(name, new Set(requests.map((request) => stringField(request, "audience"))));
+      this.#audiencesByDriver.set(name, new Set(requests.map((request) => stringField(request, "audience"))));
       return;
     }
     const key = `${namespace}/${name}`;
     const node = stringField(spec, "nodeName");
     if (kind === "PodCertificateRequest") {
-      this.#certificateRequests.set(key, node);
+      this.#nodeByCertificateRequest.set(key, node);
       return;
     }
-    const known = this.#pods.get(key);
+    const indexedPod = this.#pods.get(key);
     // Skip status-only updates, which are by far the most common change.
-    if (known?.uid === uid && known.generation === generation && known.node === node) return;
-    this.#forget(key);
+    if (indexedPod?.uid === uid && indexedPod.generation === generation && indexedPod.node === node) return;
+    this.#removePod(key);
     const pod = node === "" ? undefined : checkMessage(Pod, object).object.spec;
     if (pod === undefined) return;
     const isMirror = isMirrorPod({ metadata });
@@ -114,26 +114,26 @@ export class NodeIndex implements Follower {
       composeService: isMirror ? undefined : composeServiceOf({ metadata })?.service,
     };
     this.#pods.set(key, entry);
-    const nodePods = this.#byNode.get(node) ?? new Set();
-    this.#byNode.set(node, nodePods.add(entry));
+    const nodePods = this.#podsByNode.get(node) ?? new Set();
+    this.#podsByNode.set(node, nodePods.add(entry));
   }
 
   remove({ kind, metadata }: StoredObject): void {
     if (kind === "PersistentVolume") this.#volumes.delete(metadata.name);
-    else if (kind === "CSIDriver") this.#audiences.delete(metadata.name);
-    else if (kind === "VolumeAttachment") this.#attachments.delete(metadata.name);
+    else if (kind === "CSIDriver") this.#audiencesByDriver.delete(metadata.name);
+    else if (kind === "VolumeAttachment") this.#nodeByAttachment.delete(metadata.name);
     else if (kind === "PodCertificateRequest")
-      this.#certificateRequests.delete(`${metadata.namespace}/${metadata.name}`);
-    else this.#forget(`${metadata.namespace ?? ""}/${metadata.name}`);
+      this.#nodeByCertificateRequest.delete(`${metadata.namespace}/${metadata.name}`);
+    else this.#removePod(`${metadata.namespace ?? ""}/${metadata.name}`);
   }
 
-  #forget(key: string): void {
-    const known = this.#pods.get(key);
-    if (known === undefined) return;
+  #removePod(key: string): void {
+    const indexedPod = this.#pods.get(key);
+    if (indexedPod === undefined) return;
     this.#pods.delete(key);
-    const podsOfNode = this.#byNode.get(known.node);
-    podsOfNode?.delete(known);
-    if (podsOfNode?.size === 0) this.#byNode.delete(known.node);
+    const podsOfNode = this.#podsByNode.get(indexedPod.node);
+    podsOfNode?.delete(indexedPod);
+    if (podsOfNode?.size === 0) this.#podsByNode.delete(indexedPod.node);
   }
 
   nodeOf(namespace: string, pod: string): string | undefined {
@@ -141,11 +141,11 @@ export class NodeIndex implements Follower {
   }
 
   nodeOfCertificateRequest(namespace: string, name: string): string | undefined {
-    return this.#certificateRequests.get(`${namespace}/${name}`);
+    return this.#nodeByCertificateRequest.get(`${namespace}/${name}`);
   }
 
   nodeOfAttachment(name: string): string | undefined {
-    return this.#attachments.get(name);
+    return this.#nodeByAttachment.get(name);
   }
 
   /**
@@ -156,7 +156,7 @@ export class NodeIndex implements Follower {
     const references = this.#pods.get(`${namespace}/${pod}`)?.references;
     if (references === undefined) return false;
     if (references.audiences.has(audience)) return true;
-    const isWantedBy = (driver: string) => this.#audiences.get(driver)?.has(audience) === true;
+    const isWantedBy = (driver: string) => this.#audiencesByDriver.get(driver)?.has(audience) === true;
     if ([...references.drivers].some(isWantedBy)) return true;
     for (const volume of this.#volumes.values())
       if (volume.namespace === namespace && references.claims.has(volume.claim) && isWantedBy(volume.driver))
@@ -165,30 +165,30 @@ export class NodeIndex implements Follower {
   }
 
   /** Whether any of the node's pods in this namespace satisfies the predicate `uses`. */
-  needs(node: string, namespace: string, uses: (references: PodReferences) => boolean): boolean {
-    for (const pod of this.#byNode.get(node) ?? [])
+  anyPodUses(node: string, namespace: string, uses: (references: PodReferences) => boolean): boolean {
+    for (const pod of this.#podsByNode.get(node) ?? [])
       if (pod.namespace === namespace && uses(pod.references)) return true;
     return false;
   }
 
   /** Whether a pod of the node uses exactly this image reference. */
   needsImage(node: string, image: string): boolean {
-    return [...(this.#byNode.get(node) ?? [])].some(({ images }) => images.includes(image));
+    return [...(this.#podsByNode.get(node) ?? [])].some(({ images }) => images.includes(image));
   }
 
   runsComposeService(node: string, namespace: string, service: string): boolean {
-    const pods = [...(this.#byNode.get(node) ?? [])];
+    const pods = [...(this.#podsByNode.get(node) ?? [])];
     return pods.some((pod) => pod.namespace === namespace && pod.composeService === service);
   }
 
   needsVolume(node: string, name: string): boolean {
     const volume = this.#volumes.get(name);
-    return volume !== undefined && this.needs(node, volume.namespace, ({ claims }) => claims.has(volume.claim));
+    return volume !== undefined && this.anyPodUses(node, volume.namespace, ({ claims }) => claims.has(volume.claim));
   }
 
   /** Whether the Secret is referenced by one of the node's pods, or by a PersistentVolume that such a pod uses. */
   needsSecret(node: string, namespace: string, name: string): boolean {
-    if (this.needs(node, namespace, ({ secrets }) => secrets.has(name))) return true;
+    if (this.anyPodUses(node, namespace, ({ secrets }) => secrets.has(name))) return true;
     for (const [volume, { secrets }] of this.#volumes)
       if (secrets.has(`${namespace}/${name}`) && this.needsVolume(node, volume)) return true;
     return false;

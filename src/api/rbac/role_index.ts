@@ -29,27 +29,27 @@ const noRules: readonly Rule[] = [];
  */
 export class RoleIndex implements Authorizer {
   /** Keyed by "NAMESPACE/NAME", or by "/NAME" for a ClusterRole. */
-  readonly #roles = new Map<string, readonly Rule[]>();
+  readonly #rulesByRole = new Map<string, readonly Rule[]>();
   /** The grants of each binding, so that they can be removed. */
-  readonly #bindings = new Map<string, readonly Grant[]>();
+  readonly #grantsByBinding = new Map<string, readonly Grant[]>();
   /** Includes ServiceAccounts, under their usernames. */
-  readonly #users: Grants = new Map();
-  readonly #groups: Grants = new Map();
+  readonly #grantsByUser: Grants = new Map();
+  readonly #grantsByGroup: Grants = new Map();
 
   setRole({ metadata, rules }: DeepReadonly<Role | ClusterRole>): void {
-    this.#roles.set(`${metadata?.namespace ?? ""}/${metadata?.name}`, rules ?? noRules);
+    this.#rulesByRole.set(`${metadata?.namespace ?? ""}/${metadata?.name}`, rules ?? noRules);
   }
 
   /** Removes a role. `namespace` is empty for a ClusterRole. */
   removeRole(namespace: string, name: string): void {
-    this.#roles.delete(`${namespace}/${name}`);
+    this.#rulesByRole.delete(`${namespace}/${name}`);
   }
 
   setBinding({ metadata, roleRef, subjects = [] }: DeepReadonly<RoleBinding | ClusterRoleBinding>): void {
     const { namespace = "", name = "" } = metadata ?? {};
     this.removeBinding(namespace, name);
     const grants = subjects.map((subject) => ({ roleRef, namespace, binding: name, subject }));
-    this.#bindings.set(`${namespace}/${name}`, grants);
+    this.#grantsByBinding.set(`${namespace}/${name}`, grants);
     for (const grant of grants) {
       const [index, key] = this.#indexAndKeyOf(grant);
       const byNamespace = index.get(key) ?? new Map<string, Grant[]>();
@@ -63,8 +63,8 @@ export class RoleIndex implements Authorizer {
   /** Removes a binding and its grants. `namespace` is empty for a ClusterRoleBinding. */
   removeBinding(namespace: string, name: string): void {
     const key = `${namespace}/${name}`;
-    const bindingGrants = new Set(this.#bindings.get(key));
-    for (const index of [this.#users, this.#groups]) {
+    const bindingGrants = new Set(this.#grantsByBinding.get(key));
+    for (const index of [this.#grantsByUser, this.#grantsByGroup]) {
       // Deduplicate first, because a binding may list the same subject thousands of times.
       const subjects = new Set<string>();
       for (const grant of bindingGrants) {
@@ -79,14 +79,14 @@ export class RoleIndex implements Authorizer {
         if (byNamespace?.size === 0) index.delete(subject);
       }
     }
-    this.#bindings.delete(key);
+    this.#grantsByBinding.delete(key);
   }
 
   #indexAndKeyOf({ subject, namespace }: Grant): [Grants, string] {
     const { kind, name } = subject;
-    if (kind === "Group") return [this.#groups, name];
-    if (kind === "User") return [this.#users, name];
-    return [this.#users, `system:serviceaccount:${subject.namespace || namespace}:${name}`];
+    if (kind === "Group") return [this.#grantsByGroup, name];
+    if (kind === "User") return [this.#grantsByUser, name];
+    return [this.#grantsByUser, `system:serviceaccount:${subject.namespace || namespace}:${name}`];
   }
 
   decide(attributes: Attributes): Decision {
@@ -110,12 +110,12 @@ export class RoleIndex implements Authorizer {
 
   /** Returns the rules of the role that a binding in `namespace` refers to, or undefined if the role does not exist. */
   rulesOfRole({ kind, name }: DeepReadonly<RoleRef>, namespace: string): readonly Rule[] | undefined {
-    return this.#roles.get(kind === "Role" ? `${namespace}/${name}` : `/${name}`);
+    return this.#rulesByRole.get(kind === "Role" ? `${namespace}/${name}` : `/${name}`);
   }
 
   *#grantsOf({ name, groups }: Identity, namespace: string): Generator<Grant> {
-    yield* grantsIn(this.#users.get(name), namespace);
-    for (const group of groups) yield* grantsIn(this.#groups.get(group), namespace);
+    yield* grantsIn(this.#grantsByUser.get(name), namespace);
+    for (const group of groups) yield* grantsIn(this.#grantsByGroup.get(group), namespace);
   }
 }
 

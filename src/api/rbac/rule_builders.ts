@@ -9,19 +9,19 @@ export const read = "get list watch";
 export const write = "create update patch delete deletecollection";
 export const readWrite = `${read} ${write}`;
 
-const sortedWords = (text: string) => text.split(" ").sort();
+const splitAndSort = (text: string) => text.split(" ").sort();
 
 /** Builds a rule that allows `verbs` on `resources`. `group` is "" for the core group, and may list several groups. */
-export function on(verbs: string, group: string, resources: string): RuleSpec {
-  return () => ({ verbs: sortedWords(verbs), apiGroups: sortedWords(group), resources: sortedWords(resources) });
+export function allow(verbs: string, group: string, resources: string): RuleSpec {
+  return () => ({ verbs: splitAndSort(verbs), apiGroups: splitAndSort(group), resources: splitAndSort(resources) });
 }
 
-export function onNamed(verbs: string, group: string, resource: string, name: string): RuleSpec {
-  return () => ({ ...on(verbs, group, resource)(), resourceNames: [name] });
+export function allowNamed(verbs: string, group: string, resource: string, name: string): RuleSpec {
+  return () => ({ ...allow(verbs, group, resource)(), resourceNames: [name] });
 }
 
-export function paths(verbs: string, urls: string): RuleSpec {
-  return () => ({ verbs: sortedWords(verbs), nonResourceURLs: sortedWords(urls) });
+export function allowPaths(verbs: string, urls: string): RuleSpec {
+  return () => ({ verbs: splitAndSort(verbs), nonResourceURLs: splitAndSort(urls) });
 }
 
 /** Allows recording events through either API group. */

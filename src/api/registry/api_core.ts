@@ -73,7 +73,10 @@ export interface ApiCoreOptions {
   /** Additional admission plugins. They run after the built-in plugins and before the webhooks. */
   readonly admission?: readonly AdmissionPlugin[];
   /** Creates an additional authorizer and admission plugin for nodes, given the index of each node's pods. */
-  readonly nodeRules?: (index: NodeIndex) => { readonly authorizer: Authorizer; readonly admission: AdmissionPlugin };
+  readonly createNodeAccessControl?: (index: NodeIndex) => {
+    readonly authorizer: Authorizer;
+    readonly admission: AdmissionPlugin;
+  };
   /** By default, only tokens that the API server issues are accepted. */
   readonly authentication?: AuthenticationOptions;
   /** Used to call webhooks. If absent, webhook calls fail. */
@@ -83,9 +86,9 @@ export interface ApiCoreOptions {
   /** Encrypts some resources in the store. */
   readonly cipher?: ValueCipher;
   /** CustomResourceDefinitions that are served unless the store has a definition with the same name. */
-  readonly builtInDefinitions?: DefinitionsOptions["builtIn"];
+  readonly builtInDefinitions?: DefinitionsOptions["loadBuiltIn"];
   /** Called after each update that is stored. */
-  readonly changed?: Registry["changed"];
+  readonly onUpdated?: Registry["onUpdated"];
 }
 
 export interface RunningApiCore extends ApiCore {
@@ -112,7 +115,7 @@ export function createApiCore(options: ApiCoreOptions): RunningApiCore {
   const roles = watchRoles({ storage, hub, clock, log });
   const nodes = watchNodes({ storage, hub, clock, log });
   const loaded = Promise.all([roles.loaded, nodes.loaded]).then(() => undefined);
-  const nodeRules = options.nodeRules?.(nodes.index);
+  const nodeRules = options.createNodeAccessControl?.(nodes.index);
   const authorizer = anyOf(
     [mastersAuthorizer, new NodeAuthorizer(nodes.index), ...(nodeRules ? [nodeRules.authorizer] : []), roles.index],
     loaded,
@@ -121,7 +124,7 @@ export function createApiCore(options: ApiCoreOptions): RunningApiCore {
   const registry: Registry = {
     storage,
     kinds: options.kinds,
-    definitions: new Definitions({ ...options, storage, hub, webhooks, builtIn: options.builtInDefinitions }),
+    definitions: new Definitions({ ...options, storage, hub, webhooks, loadBuiltIn: options.builtInDefinitions }),
     clock,
     random,
     log,
@@ -137,16 +140,16 @@ export function createApiCore(options: ApiCoreOptions): RunningApiCore {
     hub,
     watchFilters: new WatchFilters(),
     indexes: new FieldIndexes(storage, hub),
-    expiry: new TtlLeases(store, clock),
-    renewals: new LeaseRenewals(clock, (nodeName) => options.isServerReachable?.(nodeName) === true),
+    ttlLeases: new TtlLeases(store, clock),
+    leaseRenewals: new LeaseRenewals(clock, (nodeName) => options.isServerReachable?.(nodeName) === true),
     quotas: new QuotaLedger(storage, new WatchedObjects(storage, hub, resourceQuotaKind), clock),
-    claims: new Map<string, ValueAllocator>([
+    allocators: new Map<string, ValueAllocator>([
       ["services.", new ServiceAllocator(store, storage, clock, random, options.serviceCidr, options.nodePortRange)],
       ["ipaddresses.networking.k8s.io", new IpAddressGuard(storage)],
     ]),
     kubelets: options.kubelets ?? (() => undefined),
     procedures: authentication.procedures,
-    changed: options.changed,
+    onUpdated: options.onUpdated,
   };
   return new Core(registry, authentication, () => {
     roles.stop();
@@ -156,7 +159,7 @@ export function createApiCore(options: ApiCoreOptions): RunningApiCore {
 
 const noTokens: AuthenticationOptions = {
   issuer: "https://kubernetes.default.svc.cluster.local",
-  knownTokens: () => [],
+  staticTokens: () => [],
 };
 
 const noHttpClient: HttpClient = {
@@ -188,18 +191,21 @@ class Core implements RunningApiCore {
       const registry =
         request.term === undefined
           ? baseRegistry
-          : { ...baseRegistry, storage: baseRegistry.storage.fenced(request.term) };
+          : { ...baseRegistry, storage: baseRegistry.storage.withFencingTerm(request.term) };
       const { authorizer } = registry;
       if (authorizer.loading) await authorizer.loading;
       // Authorize first, so that an unauthorized client cannot even learn which resources exist.
       authorize(authorizer, attributesOf(request, request.verb));
       const { group, version, plural } = request.resource;
       // The CRD may have been created through another server, and this server may not have seen it yet.
-      if (registry.kinds.ownResource(group, version, plural) === undefined) await registry.definitions.refresh();
+      if (registry.kinds.byResourceOrFallback(group, version, plural) === undefined)
+        await registry.definitions.refresh();
       const kind = kindOf(registry, request);
       const { namespace, identity, auditAnnotations } = request;
       const response = await dispatch(registry, { kind, namespace, identity, auditAnnotations }, request);
-      return response.rest ? { ...response, rest: this.#withStatusErrors(response.rest, request) } : response;
+      return response.remainingPages
+        ? { ...response, remainingPages: this.#withStatusErrors(response.remainingPages, request) }
+        : response;
     } catch (error) {
       throw this.#toStatusError(error, request);
     }
@@ -225,14 +231,14 @@ class Core implements RunningApiCore {
         authorize(authorizer, attributesOf(request, "watch"));
         const kind = kindOf(registry, request);
         if (kind.verbs && !kind.verbs.includes("watch")) throw methodNotAllowed();
-        const subject = { kind, namespace: request.namespace, identity: request.identity };
+        const scope = { kind, namespace: request.namespace, identity: request.identity };
         const nameSelector: Readonly<Record<string, string>> =
           request.name === undefined ? {} : { fieldSelector: `metadata.name=${request.name}` };
-        const plan = watchPlan(subject, { ...request.query, ...nameSelector });
-        return new ObjectWatch(registry, subject, plan, signal, request.dropped);
+        const plan = watchPlan(scope, { ...request.query, ...nameSelector });
+        return new ObjectWatch(registry, scope, plan, signal, request.onDropped);
       };
       const watch = authorizer.loading ? authorizer.loading.then(start) : start();
-      return new GuardedWatch(watch, (error) => this.#toStatusError(error, request));
+      return new StatusErrorWatch(watch, (error) => this.#toStatusError(error, request));
     } catch (error) {
       throw this.#toStatusError(error, request);
     }
@@ -243,9 +249,9 @@ class Core implements RunningApiCore {
     try {
       const registry = this.#registry;
       const { options, namespace, identity, auditAnnotations } = request;
-      const subject = { kind: kindOf(registry, request), namespace, identity, auditAnnotations };
+      const scope = { kind: kindOf(registry, request), namespace, identity, auditAnnotations };
       const objectKind = { group: "", version: "v1", kind: options.kind };
-      await admitSubresource(registry, subject, { ...request, body: options }, "CONNECT", objectKind, warnings);
+      await admitSubresource(registry, scope, { ...request, body: options }, "CONNECT", objectKind, warnings);
     } catch (error) {
       throw this.#toStatusError(error, request);
     }
@@ -298,7 +304,7 @@ function storeStatus(error: StoreError): StatusError {
 }
 
 function kindOf(registry: Registry, { resource, namespace, name, subresource }: CoreTarget): AnyKind {
-  const kind = registry.kinds.ownResource(resource.group, resource.version, resource.plural);
+  const kind = registry.kinds.byResourceOrFallback(resource.group, resource.version, resource.plural);
   if (kind === undefined || (!kind.namespaced && namespace !== undefined)) throw unknownResource();
   if (subresource !== undefined && name === undefined) throw unknownResource();
   if (kind.namespaced && namespace === undefined && name !== undefined)
@@ -326,7 +332,7 @@ function attributesOf(
 }
 
 /** Wraps a watch and converts its errors to StatusError. */
-class GuardedWatch implements AsyncIterableIterator<CoreEvent> {
+class StatusErrorWatch implements AsyncIterableIterator<CoreEvent> {
   readonly #toStatusError: (error: unknown) => StatusError;
   /** The wrapped watch. It is a promise until the RBAC roles are loaded. */
   #watch: ObjectWatch | Promise<ObjectWatch>;
@@ -348,7 +354,7 @@ class GuardedWatch implements AsyncIterableIterator<CoreEvent> {
    */
   next(): Promise<IteratorResult<CoreEvent, undefined>> {
     const watch = this.#watch;
-    if (watch instanceof Promise || !watch.isLive) return this.#nextWhileStarting();
+    if (watch instanceof Promise || !watch.hasSentInitialEvents) return this.#nextWhileStarting();
     try {
       return watch.next();
     } catch (error) {

@@ -156,12 +156,12 @@ export class TestCluster {
   watch(
     plural: string,
     query: Record<string, string> = {},
-    { dropped, ...options }: RequestOptions & Pick<CoreWatchRequest, "dropped"> = {},
+    { onDropped, ...options }: RequestOptions & Pick<CoreWatchRequest, "onDropped"> = {},
   ): WatchedEvents {
     const abort = new AbortController();
     const { resource, namespace, identity } = this.request("list", plural, options);
     return new WatchedEvents(
-      this.core.watch({ resource, namespace, identity, query, ...(dropped && { dropped }) }, abort.signal),
+      this.core.watch({ resource, namespace, identity, query, ...(onDropped && { onDropped }) }, abort.signal),
       abort,
     );
   }

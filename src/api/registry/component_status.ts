@@ -2,7 +2,7 @@ import { describeError } from "../../env/log.ts";
 import type { ComponentStatus } from "../../kinds/core/component_status.ts";
 import { notFound } from "../../kinds/meta/status_error.ts";
 import { deepFreeze } from "./object.ts";
-import type { Registry, Subject } from "./registry.ts";
+import type { Registry, RequestScope } from "./registry.ts";
 import { keyBytes } from "./storage/keys.ts";
 
 /**
@@ -42,7 +42,7 @@ function componentStatus(name: string, error: string | undefined): ComponentStat
  * Gets one ComponentStatus, or lists all of them if `name` is undefined. The objects are computed, not stored. Throws
  * NotFound for an unknown name.
  */
-export async function readComponentStatus(registry: Registry, { kind }: Subject, name?: string): Promise<unknown> {
+export async function readComponentStatus(registry: Registry, { kind }: RequestScope, name?: string): Promise<unknown> {
   const items = await componentStatuses(registry);
   if (name === undefined)
     return deepFreeze({ kind: `${kind.kind}List`, apiVersion: kind.apiVersion, metadata: {}, items });

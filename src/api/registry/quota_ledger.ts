@@ -10,12 +10,12 @@ import type { Compare, Operation } from "../../store/store.ts";
 import { admissionForbidden } from "../admission/admission.ts";
 import { type ApiObject, draftOf, type StoredObject } from "./object.ts";
 import { collectionPrefix, keyBytes, objectKey, prefixEnd } from "./storage/keys.ts";
-import type { ObjectChange, ObjectStorage, Outcome } from "./storage/object_storage.ts";
+import type { CommitResult, ObjectChange, ObjectStorage } from "./storage/object_storage.ts";
 import { encodeStored } from "./storage/stored_value.ts";
 import type { WatchedObjects } from "./watch/watched_objects.ts";
 
 /** A write that is charged against quotas, together with the previous object. */
-export interface Charge extends ObjectChange {
+export interface QuotaChange extends ObjectChange {
   readonly old: StoredObject | undefined;
 }
 
@@ -49,52 +49,61 @@ export class QuotaLedger {
 
   /**
    * Performs the write by calling `commit` with the quota updates added to the transaction. Throws Forbidden if a quota
-   * does not allow the write. Returns the outcome of `commit`, where `done: false` means that the object or another
+   * does not allow the write. Returns the outcome of `commit`, where `isCommitted: false` means that the object or another
    * compared key has changed.
    */
-  async commit(kind: AnyKind, charge: Charge, commit: (change: ObjectChange) => Promise<Outcome>): Promise<Outcome> {
-    const namespace = (charge.put ?? charge.old)?.metadata.namespace;
-    if (namespace === undefined || !isCounted(kind, charge)) return commit(charge);
-    const loading = this.#quotas.ready();
+  async commit(
+    kind: AnyKind,
+    quotaChange: QuotaChange,
+    commit: (change: ObjectChange) => Promise<CommitResult>,
+  ): Promise<CommitResult> {
+    const namespace = (quotaChange.put ?? quotaChange.old)?.metadata.namespace;
+    if (namespace === undefined || !isCounted(kind, quotaChange)) return commit(quotaChange);
+    const loading = this.#quotas.ensureLoaded();
     if (loading) await loading;
-    const cachedQuotas = [...this.#quotas.in(namespace).values()];
-    const work = () => this.#commit(kind, namespace, cachedQuotas, charge, commit);
+    const cachedQuotas = [...this.#quotas.byName(namespace).values()];
+    const work = () => this.#commit(kind, namespace, cachedQuotas, quotaChange, commit);
     return cachedQuotas.length === 0 ? work() : this.#withLock(namespace, work);
   }
 
   /** Checks the quotas for a dry run. Throws Forbidden if a quota does not allow the write. */
-  async check(kind: AnyKind, charge: Pick<Charge, "key" | "put" | "old">): Promise<void> {
-    const namespace = charge.put?.metadata.namespace;
-    if (namespace !== undefined && isCounted(kind, charge)) this.#plan(kind, await this.#read(namespace), charge);
+  async check(kind: AnyKind, quotaChange: Pick<QuotaChange, "key" | "put" | "old">): Promise<void> {
+    const namespace = quotaChange.put?.metadata.namespace;
+    if (namespace !== undefined && isCounted(kind, quotaChange))
+      this.#planUsageUpdates(kind, await this.#readQuotas(namespace), quotaChange);
   }
 
   async #commit(
     kind: AnyKind,
     namespace: string,
     cachedQuotas: Quotas,
-    charge: Charge,
-    commit: (change: ObjectChange) => Promise<Outcome>,
-  ): Promise<Outcome> {
+    quotaChange: QuotaChange,
+    commit: (change: ObjectChange) => Promise<CommitResult>,
+  ): Promise<CommitResult> {
     // If the cache has no quota for the namespace, skip the read: the transaction's comparison detects a newly created
     // quota. If it has one, read the quotas from the store, so that stale usage never rejects a write.
-    let quotas = cachedQuotas.length === 0 ? cachedQuotas : await this.#read(namespace);
+    let quotas = cachedQuotas.length === 0 ? cachedQuotas : await this.#readQuotas(namespace);
     for (let attempt = 1; ; attempt++) {
-      const puts = this.#plan(kind, quotas, charge);
+      const puts = this.#planUsageUpdates(kind, quotas, quotaChange);
       const outcome = await commit({
-        ...charge,
-        compare: [...(charge.compare ?? []), quotasUnchangedComparison(namespace, quotas)],
-        also: [...(charge.also ?? []), ...puts],
+        ...quotaChange,
+        compare: [...(quotaChange.compare ?? []), quotasUnchangedComparison(namespace, quotas)],
+        extraOperations: [...(quotaChange.extraOperations ?? []), ...puts],
       });
-      if (outcome.done || (outcome.present?.modRevision ?? 0) !== charge.expectedModRevision || attempt === maxAttempts)
+      if (
+        outcome.isCommitted ||
+        (outcome.currentEntry?.modRevision ?? 0) !== quotaChange.expectedModRevision ||
+        attempt === maxAttempts
+      )
         return outcome;
-      const currentQuotas = await this.#read(namespace);
+      const currentQuotas = await this.#readQuotas(namespace);
       // The quotas are unchanged, so a different comparison failed.
       if (newestRevision(currentQuotas) === newestRevision(quotas)) return outcome;
       quotas = currentQuotas;
     }
   }
 
-  async #read(namespace: string): Promise<Quotas> {
+  async #readQuotas(namespace: string): Promise<Quotas> {
     const { entries } = await this.#storage.list(collectionPrefix(resourceQuotaKind, namespace));
     return entries.map(({ object }) => object);
   }
@@ -103,10 +112,14 @@ export class QuotaLedger {
    * Returns the store operations that update the quotas' usage for this write. Throws Forbidden if a quota does not
    * allow the write.
    */
-  #plan(kind: AnyKind, quotas: Quotas, { key, put, old }: Pick<Charge, "key" | "put" | "old">): Operation[] {
+  #planUsageUpdates(
+    kind: AnyKind,
+    quotas: Quotas,
+    { key, put, old }: Pick<QuotaChange, "key" | "put" | "old">,
+  ): Operation[] {
     // Do not change the usage for a pod that is past its deletionTimestamp. The quota controller decides when to stop
     // counting such a pod, and recounts when the pod is deleted.
-    if (old && isOverdue(kind, old, this.#clock.now())) return [];
+    if (old && isPastDeletionTimestamp(kind, old, this.#clock.now())) return [];
     const operations: Operation[] = [];
     for (const storedQuota of quotas) {
       const quotaKey = objectKey(resourceQuotaKind, storedQuota.metadata.namespace, storedQuota.metadata.name);
@@ -182,7 +195,7 @@ function checkRequiredResources(kind: AnyKind, { metadata, spec = {}, status }: 
     throw forbiddenErrorFactory(kind, put)(`failed quota: ${metadata?.name ?? ""}: ${missing}`);
 }
 
-function isCounted({ group, plural }: AnyKind, { put, old }: Pick<Charge, "put" | "old">): boolean {
+function isCounted({ group, plural }: AnyKind, { put, old }: Pick<QuotaChange, "put" | "old">): boolean {
   if (uncountedResources.includes(plural)) return false;
   return put === undefined || old === undefined || (group === "" && resourcesChargedOnUpdate.includes(plural));
 }
@@ -199,7 +212,7 @@ function usageDelta(
   return new Map([...subtractAll(usageInScope(put), usageInScope(old))].filter(([, { nanos }]) => nanos !== 0n));
 }
 
-function isOverdue(kind: AnyKind, { metadata }: StoredObject, nowMs: number): boolean {
+function isPastDeletionTimestamp(kind: AnyKind, { metadata }: StoredObject, nowMs: number): boolean {
   const { deletionTimestamp } = metadata;
   return kind.plural === "pods" && deletionTimestamp !== undefined && Date.parse(deletionTimestamp) <= nowMs;
 }

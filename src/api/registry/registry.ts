@@ -31,8 +31,8 @@ export interface Registry {
   readonly hub: WatchHub;
   readonly watchFilters: WatchFilters;
   readonly indexes: FieldIndexes;
-  readonly expiry: TtlLeases;
-  readonly renewals: LeaseRenewals;
+  readonly ttlLeases: TtlLeases;
+  readonly leaseRenewals: LeaseRenewals;
   readonly quotas: QuotaLedger;
   /** Used to query nodes for resource metrics. */
   readonly kubelets: KubeletDirectory;
@@ -40,15 +40,15 @@ export interface Registry {
    * The allocators of exclusive values such as ClusterIPs, keyed by "PLURAL.GROUP". The core group is empty, so the key
    * for Services is "services.".
    */
-  readonly claims: ReadonlyMap<string, ValueAllocator>;
+  readonly allocators: ReadonlyMap<string, ValueAllocator>;
   /** The handlers for requests that store nothing: reviews and ServiceAccount token requests. */
   readonly procedures: Procedures;
   /** Called after each update that is stored. */
-  readonly changed: ChangeListener | undefined;
+  readonly onUpdated: ChangeListener | undefined;
 }
 
-/** Called after each update that is stored. `subject` identifies the user. Must not throw. */
-export type ChangeListener = (subject: Subject, old: StoredObject, updated: StoredObject) => void;
+/** Called after each update that is stored. `scope` identifies the user. Must not throw. */
+export type ChangeListener = (scope: RequestScope, old: StoredObject, updated: StoredObject) => void;
 
 /**
  * Allocates values that only one object can hold, such as a ClusterIP. Each allocated value is a separate store key.
@@ -61,14 +61,14 @@ export interface ValueAllocator {
   plan(object: ApiObject | undefined, old: StoredObject | undefined): Promise<AllocationPlan>;
 }
 
-/** The comparisons (`compare`) and writes (`also`) that an allocation adds to an object's transaction. */
+/** The comparisons (`compare`) and writes (`extraOperations`) that an allocation adds to an object's transaction. */
 export interface AllocationPlan {
   readonly compare: readonly Compare[];
-  readonly also: readonly Operation[];
+  readonly extraOperations: readonly Operation[];
 }
 
 /** The kind, namespace and user of an authorized request. */
-export interface Subject {
+export interface RequestScope {
   readonly kind: AnyKind;
   readonly namespace: string | undefined;
   readonly identity: Identity;
@@ -76,11 +76,11 @@ export interface Subject {
 }
 
 /** Handles a create request that returns a result and stores nothing. */
-export type Procedure = (registry: Registry, subject: Subject, request: CoreRequest) => Promise<object>;
+export type Procedure = (registry: Registry, scope: RequestScope, request: CoreRequest) => Promise<object>;
 
 /** The handlers for create requests, keyed by "PLURAL.GROUP" or "PLURAL.GROUP/SUBRESOURCE". */
 export type Procedures = ReadonlyMap<string, Procedure>;
 
 export function allocatorFor(registry: Registry, kind: AnyKind): ValueAllocator | undefined {
-  return registry.claims.get(`${kind.plural}.${kind.group}`);
+  return registry.allocators.get(`${kind.plural}.${kind.group}`);
 }

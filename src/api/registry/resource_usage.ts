@@ -13,7 +13,7 @@ import { formatQuantity, quantityOf } from "../../kinds/machinery/quantity.ts";
 import { notFound } from "../../kinds/meta/status_error.ts";
 import type { CoreRequest } from "../core.ts";
 import { deepFreeze } from "./object.ts";
-import type { Registry, Subject } from "./registry.ts";
+import type { Registry, RequestScope } from "./registry.ts";
 import { getObject, listObjects } from "./verbs/read.ts";
 
 const requestTimeoutMs = 5000;
@@ -23,11 +23,15 @@ export function isResourceUsage({ group }: AnyKind): boolean {
 }
 
 /** Gets or lists PodMetrics or NodeMetrics. Throws NotFound if the named object does not exist or has no metrics. */
-export async function readResourceUsage(registry: Registry, subject: Subject, request: CoreRequest): Promise<object> {
-  const { kind, namespace } = subject;
+export async function readResourceUsage(
+  registry: Registry,
+  scope: RequestScope,
+  request: CoreRequest,
+): Promise<object> {
+  const { kind, namespace } = scope;
   const { name, query } = request;
   const isPods = kind.plural === podKind.plural;
-  const target = { ...subject, kind: isPods ? podKind : nodeKind };
+  const target = { ...scope, kind: isPods ? podKind : nodeKind };
   const { labelSelector = "", fieldSelector = "" } = query;
   const objects =
     name === undefined

@@ -80,7 +80,7 @@ export async function convertEntries(kind: AnyKind, entries: readonly Entry[]): 
   return entries.map((entry, index) => ({
     ...entry,
     object: objects[index] ?? entry.object,
-    outdated: entry.object.apiVersion !== versions.storedVersion,
+    hasOldStorageVersion: entry.object.apiVersion !== versions.storedVersion,
   }));
 }
 
@@ -90,7 +90,7 @@ export async function convertEntry(kind: AnyKind, entry: Entry): Promise<Entry> 
 
 interface EventListener {
   event(event: HubEvent): void;
-  failed(error: unknown): void;
+  onError(error: unknown): void;
 }
 
 /** Converts events to the version of `kind`, and preserves their order if conversion is asynchronous. */
@@ -98,7 +98,7 @@ export class EventConverter {
   readonly #kind: AnyKind;
   readonly #listener: EventListener;
   /** Events that are waiting for their own conversion or for an earlier event. */
-  readonly #waiting: { readonly revision: number; readonly event: Promise<HubEvent> }[] = [];
+  readonly #queue: { readonly revision: number; readonly event: Promise<HubEvent> }[] = [];
 
   constructor(kind: AnyKind, listener: EventListener) {
     this.#kind = kind;
@@ -112,23 +112,23 @@ export class EventConverter {
       objectAndPrevious = convertObjects(this.#kind, previous === undefined ? [object] : [object, previous]);
     } catch (error) {
       // Do not throw, because the caller also delivers to other watches.
-      this.#listener.failed(error);
+      this.#listener.onError(error);
       return;
     }
-    if (!(objectAndPrevious instanceof Promise) && this.#waiting.length === 0) {
+    if (!(objectAndPrevious instanceof Promise) && this.#queue.length === 0) {
       this.#listener.event(withConvertedObjects(event, objectAndPrevious));
       return;
     }
     const pendingEvent = Promise.resolve(objectAndPrevious).then((all) => withConvertedObjects(event, all));
     // The error is handled when this event reaches the head of the queue.
     pendingEvent.catch(() => undefined);
-    this.#waiting.push({ revision, event: pendingEvent });
-    if (this.#waiting.length === 1) this.#forward().catch((error: unknown) => this.#listener.failed(error));
+    this.#queue.push({ revision, event: pendingEvent });
+    if (this.#queue.length === 1) this.#forward().catch((error: unknown) => this.#listener.onError(error));
   }
 
   /** The number of queued events. */
-  get waiting(): number {
-    return this.#waiting.length;
+  get queuedCount(): number {
+    return this.#queue.length;
   }
 
   /**
@@ -136,14 +136,14 @@ export class EventConverter {
    * up to which events have been received.
    */
   revision(receivedRevision: number): number {
-    const first = this.#waiting[0];
+    const first = this.#queue[0];
     return first === undefined ? receivedRevision : Math.min(receivedRevision, first.revision - 1);
   }
 
   async #forward(): Promise<void> {
-    for (let first = this.#waiting[0]; first !== undefined; first = this.#waiting[0]) {
+    for (let first = this.#queue[0]; first !== undefined; first = this.#queue[0]) {
       this.#listener.event(await first.event);
-      this.#waiting.shift();
+      this.#queue.shift();
     }
   }
 }

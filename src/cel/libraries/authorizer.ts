@@ -1,5 +1,5 @@
 import { fixedCost } from "../cost.ts";
-import { type AccessDecision, Library, type Run } from "../functions.ts";
+import { type AccessDecision, type CallContext, Library } from "../functions.ts";
 import { CelError, ObjectValue } from "../values.ts";
 
 /** An authorization check that an expression requests, for an RBAC resource or a URL path. */
@@ -54,9 +54,9 @@ class DecisionValue extends ObjectValue {
   }
 }
 
-function check({ authorizer, attributes }: AuthorizerValue, verb: string, run: Run): DecisionValue {
+function check({ authorizer, attributes }: AuthorizerValue, verb: string, run: CallContext): DecisionValue {
   const request = { ...attributes, verb };
-  return new DecisionValue(run.checks.decide(JSON.stringify(request), () => authorizer(request)));
+  return new DecisionValue(run.accessChecker.decide(JSON.stringify(request), () => authorizer(request)));
 }
 
 /** Kubernetes' cost of a check, which limits an expression to two checks. */

@@ -25,17 +25,17 @@ export class CidrValue extends ObjectValue {
   readonly typeName = "net.CIDR";
   readonly address: IpValue;
   /** The prefix length in bits. */
-  readonly length: number;
+  readonly prefixLength: number;
   constructor(address: IpValue, length: number) {
     super();
     this.address = address;
-    this.length = length;
+    this.prefixLength = length;
   }
   equals(other: ObjectValue): boolean {
-    return other instanceof CidrValue && other.length === this.length && this.address.equals(other.address);
+    return other instanceof CidrValue && other.prefixLength === this.prefixLength && this.address.equals(other.address);
   }
   override toString(): string {
-    return `${this.address}/${this.length}`;
+    return `${this.address}/${this.prefixLength}`;
   }
 }
 
@@ -102,13 +102,13 @@ function masked({ octets }: IpValue, length: number): Uint8Array {
   return octets.map((octet, at) => octet & (0xff00 >> Math.min(8, Math.max(0, length - at * 8))));
 }
 
-function containsIp({ address, length }: CidrValue, ip: IpValue | CelError): Value {
-  return ip instanceof CelError ? ip : sameOctets(masked(address, length), masked(ip, length));
+function containsIp({ address, prefixLength }: CidrValue, ip: IpValue | CelError): Value {
+  return ip instanceof CelError ? ip : sameOctets(masked(address, prefixLength), masked(ip, prefixLength));
 }
 
 function containsCidr(outer: CidrValue, inner: CidrValue | CelError): Value {
   if (inner instanceof CelError) return inner;
-  return inner.length >= outer.length && containsIp(outer, inner.address);
+  return inner.prefixLength >= outer.prefixLength && containsIp(outer, inner.address);
 }
 
 const isZero = (octets: Uint8Array) => octets.every((octet) => octet === 0);
@@ -168,10 +168,10 @@ export const addressLibrary = new Library()
   .add("isCIDR(string) -> bool", (text: string) => cidrOf(text) instanceof CidrValue, traversalCost())
   .add("string(net.CIDR) -> string", String)
   .add("net.CIDR.ip() -> net.IP", ({ address }: CidrValue) => address)
-  .add("net.CIDR.prefixLength() -> int", ({ length }: CidrValue) => BigInt(length))
+  .add("net.CIDR.prefixLength() -> int", ({ prefixLength }: CidrValue) => BigInt(prefixLength))
   .add(
     "net.CIDR.masked() -> net.CIDR",
-    ({ address, length }: CidrValue) => new CidrValue(new IpValue(masked(address, length)), length),
+    ({ address, prefixLength }: CidrValue) => new CidrValue(new IpValue(masked(address, prefixLength)), prefixLength),
   )
   .add("net.CIDR.containsIP(net.IP) -> bool", containsIp, containmentCost(0, false))
   .add(

@@ -34,25 +34,25 @@ import {
 
 const comparableTypes = ["int", "uint", "double", "bool", "duration", "timestamp", "string", "bytes"];
 
-function itemsOf(list: ListValue, run: Meter): Value[] {
-  run.work(list.size);
+function itemsOf(list: ListValue, meter: Meter): Value[] {
+  meter.addWork(list.size);
   return Array.from({ length: list.size }, (_, index) => list.at(index));
 }
 
-function isSorted(list: ListValue, run: Meter): boolean | CelError {
+function isSorted(list: ListValue, meter: Meter): boolean | CelError {
   for (let at = 1; at < list.size; at++) {
-    const order = compare(list.at(at - 1), list.at(at), run);
+    const order = compare(list.at(at - 1), list.at(at), meter);
     if (order === undefined) return noSuchOverload;
     if (order > 0) return false;
   }
   return true;
 }
 
-const minOrMax = (name: "min" | "max") => (list: ListValue, run: Meter) => {
+const minOrMax = (name: "min" | "max") => (list: ListValue, meter: Meter) => {
   if (list.size === 0) return new CelError(`${name} called on empty list`);
   let best = list.at(0);
   for (let at = 1; at < list.size; at++) {
-    const order = compare(list.at(at), best, run);
+    const order = compare(list.at(at), best, meter);
     if (order === undefined) return noSuchOverload;
     if (name === "min" ? order < 0 : order > 0) best = list.at(at);
   }
@@ -60,9 +60,9 @@ const minOrMax = (name: "min" | "max") => (list: ListValue, run: Meter) => {
 };
 
 /** Creates an implementation of `sum`. `zero` is the sum of an empty list, and its type depends on the overload. */
-const sum = (zero: Value) => (list: ListValue, run: Meter) => {
+const sum = (zero: Value) => (list: ListValue, meter: Meter) => {
   let total = zero;
-  for (const item of itemsOf(list, run)) {
+  for (const item of itemsOf(list, meter)) {
     if (typeof total === "bigint" && typeof item === "bigint") total = intOf(total + item);
     else if (typeof total === "number" && typeof item === "number") total += item;
     else if (total instanceof Uint && item instanceof Uint) total = uintOf(total.value + item.value);
@@ -73,27 +73,27 @@ const sum = (zero: Value) => (list: ListValue, run: Meter) => {
 };
 
 /** A stable sort by `keys`. Returns an error if two keys are not comparable. */
-function sortByKeys(list: ListValue, keys: ListValue, run: Meter): Value {
+function sortByKeys(list: ListValue, keys: ListValue, meter: Meter): Value {
   if (list.size !== keys.size)
     return new CelError(
       `@sortByAssociatedKeys() expected a list of the same size as the associated keys list, but got ${list.size} and ${keys.size} elements respectively`,
     );
   let failed = false;
-  const order = itemsOf(keys, run)
+  const order = itemsOf(keys, meter)
     .map((key, at) => ({ key, at }))
     .sort((a, b) => {
-      const difference = compare(a.key, b.key, run);
+      const difference = compare(a.key, b.key, meter);
       if (difference === undefined) failed = true;
       return difference || a.at - b.at;
     });
   return failed ? new CelError("list elements must be comparable") : new PlainList(order.map(({ at }) => list.at(at)));
 }
 
-function flatten(list: ListValue, depth: bigint, run: Meter): Value {
+function flatten(list: ListValue, depth: bigint, meter: Meter): Value {
   if (depth < 0n) return new CelError("level must be non-negative");
   const flat: Value[] = [];
   const add = (from: ListValue, remainingDepth: bigint) => {
-    for (const item of itemsOf(from, run)) {
+    for (const item of itemsOf(from, meter)) {
       if (item instanceof ListValue && remainingDepth > 0n) add(item, remainingDepth - 1n);
       else flat.push(item);
     }
@@ -102,24 +102,24 @@ function flatten(list: ListValue, depth: bigint, run: Meter): Value {
   return new PlainList(flat);
 }
 
-function slice(list: ListValue, from: bigint, to: bigint, run: Meter): Value {
+function slice(list: ListValue, from: bigint, to: bigint, meter: Meter): Value {
   if (from < 0n || to < 0n) return new CelError(`cannot slice(${from}, ${to}), negative indexes not supported`);
   if (from > to)
     return new CelError(`cannot slice(${from}, ${to}), start index must be less than or equal to end index`);
   if (to > list.size) return new CelError(`cannot slice(${from}, ${to}), list is length ${list.size}`);
-  return new PlainList(itemsOf(list, run).slice(Number(from), Number(to)));
+  return new PlainList(itemsOf(list, meter).slice(Number(from), Number(to)));
 }
 
-function distinct(list: ListValue, run: Meter): Value {
+function distinct(list: ListValue, meter: Meter): Value {
   const unique: Value[] = [];
-  for (const item of itemsOf(list, run)) if (!includes(new PlainList(unique), item, run)) unique.push(item);
+  for (const item of itemsOf(list, meter)) if (!includes(new PlainList(unique), item, meter)) unique.push(item);
   return new PlainList(unique);
 }
 
-const findIndex = (from: "first" | "last") => (list: ListValue, item: Value, run: Meter) => {
+const findIndex = (from: "first" | "last") => (list: ListValue, item: Value, meter: Meter) => {
   for (let step = 0; step < list.size; step++) {
     const at = from === "first" ? step : list.size - 1 - step;
-    if (equal(list.at(at), item, run)) return BigInt(at);
+    if (equal(list.at(at), item, meter)) return BigInt(at);
   }
   return -1n;
 };
@@ -177,25 +177,25 @@ export const listLibrary = new Library()
   .add("list(A).lastIndexOf(A) -> int", findIndex("last"), listTraversalCost)
   .add(
     signaturesFor(comparableTypes, "list(T).sort() -> list(T)"),
-    (list: ListValue, run: Meter) => sortByKeys(list, list, run),
+    (list: ListValue, meter: Meter) => sortByKeys(list, list, meter),
     sortCost(0),
   )
   .add(signaturesFor(comparableTypes, "list(A).@sortByAssociatedKeys(list(T)) -> list(A)"), sortByKeys, sortCost(1))
   .add("list(A).slice(int, int) -> list(A)", slice, sliceCost)
-  .add("list(list(A)).flatten() -> list(A)", (list: ListValue, run: Meter) => flatten(list, 1n, run), flattenCost)
+  .add("list(list(A)).flatten() -> list(A)", (list: ListValue, meter: Meter) => flatten(list, 1n, meter), flattenCost)
   .add("list(dyn).flatten(int) -> list(dyn)", flatten, flattenCost)
   .add(
     "list(A).reverse() -> list(A)",
-    (list: ListValue, run: Meter) => new PlainList(itemsOf(list, run).reverse()),
+    (list: ListValue, meter: Meter) => new PlainList(itemsOf(list, meter).reverse()),
     copyCost,
   )
   .add("list(A).distinct() -> list(A)", distinct, distinctCost)
   .add(
     "global lists.range(int) -> list(int)",
-    (count: bigint, run: Meter) => {
+    (count: bigint, meter: Meter) => {
       if (count < 0n || count > maxRange)
         return new CelError(`lists.range size ${count} is not between 0 and ${maxRange}`);
-      run.work(Number(count));
+      meter.addWork(Number(count));
       return new PlainList(Array.from({ length: Number(count) }, (_, index) => BigInt(index)));
     },
     rangeCost,
@@ -209,18 +209,18 @@ export const listLibrary = new Library()
     (list: ListValue) => new Optional(list.size === 0 ? undefined : list.at(list.size - 1)),
   );
 
-const containsAll = (superset: ListValue, subset: ListValue, run: Meter) =>
-  itemsOf(subset, run).every((item) => includes(superset, item, run));
+const containsAll = (superset: ListValue, subset: ListValue, meter: Meter) =>
+  itemsOf(subset, meter).every((item) => includes(superset, item, meter));
 
 export const setLibrary = new Library()
   .add("global sets.contains(list(A), list(A)) -> bool", containsAll, pairwiseCost(1))
   .add(
     "global sets.equivalent(list(A), list(A)) -> bool",
-    (a: ListValue, b: ListValue, run: Meter) => containsAll(a, b, run) && containsAll(b, a, run),
+    (a: ListValue, b: ListValue, meter: Meter) => containsAll(a, b, meter) && containsAll(b, a, meter),
     pairwiseCost(2),
   )
   .add(
     "global sets.intersects(list(A), list(A)) -> bool",
-    (a: ListValue, b: ListValue, run: Meter) => itemsOf(a, run).some((item) => includes(b, item, run)),
+    (a: ListValue, b: ListValue, meter: Meter) => itemsOf(a, meter).some((item) => includes(b, item, meter)),
     pairwiseCost(1),
   );

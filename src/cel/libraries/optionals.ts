@@ -26,7 +26,7 @@ function isZero(value: Value): boolean {
 
 function unwrap(list: ListValue, meter: Meter): Value {
   const present: Value[] = [];
-  meter.work(list.size);
+  meter.addWork(list.size);
   for (let at = 0; at < list.size; at++) {
     const item = list.at(at);
     if (!(item instanceof Optional)) return noSuchOverload;

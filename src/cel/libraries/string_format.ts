@@ -31,7 +31,7 @@ export function formatText(template: string, args: ListValue, meter: Meter): str
       const digits = precision === undefined ? 6 : Number(precision || "0");
       if (digits > 100) throw new FormatProblem(`could not parse formatting clause: precision ${digits} is too large`);
       const text = formatClause(verb, args.at(nextArg++), digits, meter);
-      meter.work(1 + text.length);
+      meter.addWork(1 + text.length);
       return text;
     });
   } catch (error) {
@@ -96,7 +96,7 @@ function hex(value: Value): string | undefined {
 }
 
 function textOf(value: Value, meter: Meter): string {
-  meter.work(1);
+  meter.addWork(1);
   if (value === null) return "null";
   if (typeof value === "number") return Number.isFinite(value) ? formatGoFloat(value) : nonFiniteText(value);
   if (typeof value !== "object") return String(value);

@@ -6,17 +6,17 @@ import { formatText } from "./string_format.ts";
 /** Implements cel-go's strings extension, version 2. String positions are counted in code points. */
 
 /** Returns a value that can be indexed by code point: the string itself if it has no surrogates, otherwise an array. */
-function codePoints(text: string, run: Meter): string | readonly string[] {
-  run.work(text.length / 16);
+function codePoints(text: string, meter: Meter): string | readonly string[] {
+  meter.addWork(text.length / 16);
   if (!/[\ud800-\udfff]/.test(text)) return text;
-  run.work(text.length);
+  meter.addWork(text.length);
   return [...text];
 }
 
 const outOfRange = (index: bigint) => new CelError(`index out of range: ${index}`);
 
-function indexOf(text: string, part: string, from: bigint, run: Meter): bigint | CelError {
-  const characters = codePoints(text, run);
+function indexOf(text: string, part: string, from: bigint, meter: Meter): bigint | CelError {
+  const characters = codePoints(text, meter);
   if (from < 0n || from > characters.length) return outOfRange(from);
   if (typeof characters === "string") return BigInt(characters.indexOf(part, Number(from)));
   const start = characters.slice(0, Number(from)).join("").length;
@@ -24,8 +24,8 @@ function indexOf(text: string, part: string, from: bigint, run: Meter): bigint |
   return BigInt(found < 0 ? -1 : [...text.slice(0, found)].length);
 }
 
-function lastIndexOf(text: string, part: string, from: bigint | undefined, run: Meter): bigint | CelError {
-  const characters = codePoints(text, run);
+function lastIndexOf(text: string, part: string, from: bigint | undefined, meter: Meter): bigint | CelError {
+  const characters = codePoints(text, meter);
   if (from !== undefined && (from < 0n || from > characters.length)) return outOfRange(from);
   if (part === "") return from ?? BigInt(characters.length);
   const start = from === undefined ? text.length : [...characters.slice(0, Number(from))].join("").length;
@@ -33,8 +33,8 @@ function lastIndexOf(text: string, part: string, from: bigint | undefined, run: 
   return BigInt(found < 0 ? -1 : [...text.slice(0, found)].length);
 }
 
-function substring(text: string, from: bigint, to: bigint | undefined, run: Meter): string | CelError {
-  const characters = codePoints(text, run);
+function substring(text: string, from: bigint, to: bigint | undefined, meter: Meter): string | CelError {
+  const characters = codePoints(text, meter);
   const end = to ?? BigInt(characters.length);
   if (from < 0n || from > characters.length) return outOfRange(from);
   if (end < 0n || end > characters.length) return outOfRange(end);
@@ -47,12 +47,12 @@ function substring(text: string, from: bigint, to: bigint | undefined, run: Mete
  * Replaces up to `limit` occurrences, or all of them if `limit` is negative. The result's size is charged to the meter
  * before the result is built.
  */
-function replace(text: string, old: string, replacement: string, limit: bigint, run: Meter): string {
+function replace(text: string, old: string, replacement: string, limit: bigint, meter: Meter): string {
   if (limit === 0n) return text;
   const pieces = old === "" ? ["", ...text, ""] : text.split(old);
   const separatorCount = pieces.length - 1;
   const count = limit < 0n || limit > separatorCount ? separatorCount : Number(limit);
-  run.work(text.length + count * replacement.length);
+  meter.addWork(text.length + count * replacement.length);
   return (
     pieces.slice(0, count + 1).join(replacement) +
     pieces
@@ -62,8 +62,8 @@ function replace(text: string, old: string, replacement: string, limit: bigint, 
   );
 }
 
-function split(text: string, separator: string, limit: bigint, run: Meter): PlainList {
-  run.work(text.length);
+function split(text: string, separator: string, limit: bigint, meter: Meter): PlainList {
+  meter.addWork(text.length);
   const pieces = separator === "" ? [...text] : text.split(separator);
   if (limit < 0n || limit >= pieces.length) return new PlainList(pieces);
   if (limit === 0n) return new PlainList([]);
@@ -71,12 +71,12 @@ function split(text: string, separator: string, limit: bigint, run: Meter): Plai
   return new PlainList([...pieces.slice(0, splitCount), pieces.slice(splitCount).join(separator)]);
 }
 
-function join(list: ListValue, separator: string, run: Meter): string | CelError {
+function join(list: ListValue, separator: string, meter: Meter): string | CelError {
   const pieces: string[] = [];
   for (let index = 0; index < list.size; index++) {
     const piece = list.at(index);
     if (typeof piece !== "string") return new CelError("no such overload");
-    run.work(1 + piece.length + separator.length);
+    meter.addWork(1 + piece.length + separator.length);
     pieces.push(piece);
   }
   return pieces.join(separator);
@@ -140,19 +140,19 @@ function replacedSize(
 const searchCost: CostRule = traversalCost(0);
 
 export const textLibrary = new Library()
-  .add("string.charAt(int) -> string", (text: string, index: bigint, run: Meter) => {
-    const characters = codePoints(text, run);
+  .add("string.charAt(int) -> string", (text: string, index: bigint, meter: Meter) => {
+    const characters = codePoints(text, meter);
     return index < 0n || index > characters.length ? outOfRange(index) : (characters[Number(index)] ?? "");
   })
   .add(
     "string.indexOf(string) -> int",
-    (text: string, part: string, run: Meter) => indexOf(text, part, 0n, run),
+    (text: string, part: string, meter: Meter) => indexOf(text, part, 0n, meter),
     searchCost,
   )
   .add("string.indexOf(string, int) -> int", indexOf, searchCost)
   .add(
     "string.lastIndexOf(string) -> int",
-    (text: string, part: string, run: Meter) => lastIndexOf(text, part, undefined, run),
+    (text: string, part: string, meter: Meter) => lastIndexOf(text, part, undefined, meter),
     searchCost,
   )
   .add("string.lastIndexOf(string, int) -> int", lastIndexOf, searchCost)
@@ -169,23 +169,23 @@ export const textLibrary = new Library()
   .add("string.trim() -> string", trimSpace, singlePassCost)
   .add(
     "string.substring(int) -> string",
-    (text: string, from: bigint, run: Meter) => substring(text, from, undefined, run),
+    (text: string, from: bigint, meter: Meter) => substring(text, from, undefined, meter),
     singlePassCost,
   )
   .add("string.substring(int, int) -> string", substring, singlePassCost)
   .add(
     "string.replace(string, string) -> string",
-    (text: string, old: string, replacement: string, run: Meter) => replace(text, old, replacement, -1n, run),
+    (text: string, old: string, replacement: string, meter: Meter) => replace(text, old, replacement, -1n, meter),
     replaceCost,
   )
   .add("string.replace(string, string, int) -> string", replace, replaceCost)
   .add(
     "string.split(string) -> list(string)",
-    (text: string, separator: string, run: Meter) => split(text, separator, -1n, run),
+    (text: string, separator: string, meter: Meter) => split(text, separator, -1n, meter),
     splitCost,
   )
   .add("string.split(string, int) -> list(string)", split, splitCost)
-  .add("list(string).join() -> string", (list: ListValue, run: Meter) => join(list, "", run), joinCost)
+  .add("list(string).join() -> string", (list: ListValue, meter: Meter) => join(list, "", meter), joinCost)
   .add("list(string).join(string) -> string", join, joinCost)
   .add("string.format(list(dyn)) -> string", formatText, traversalCost(0))
   .add(

@@ -65,8 +65,8 @@ function decodeQueryPart(text: string): string | undefined {
 /**
  * Parses the query string into a map. As in Go, pairs that cannot be decoded or that contain a semicolon are skipped.
  */
-function queryMap({ query }: UrlValue, run: Meter): Value {
-  run.work(query.length);
+function queryMap({ query }: UrlValue, meter: Meter): Value {
+  meter.addWork(query.length);
   const entries = new Map<string, [Value, string[]]>();
   for (const pair of query.split("&")) {
     const at = pair.indexOf("=");

@@ -123,7 +123,10 @@ function validateVersions(
     // An unchanged schema is not validated again, because the rules or cost estimates may have become stricter.
     else if (oldSchema === undefined || !sameValue(oldSchema, version.schema))
       checkOncePerPath(`${versionPaths.schema(index)}.openAPIV3Schema`, () =>
-        schemaProblems(schema, `${versionPaths.schema(index)}.openAPIV3Schema`, { status: hasStatus, compiler }),
+        schemaProblems(schema, `${versionPaths.schema(index)}.openAPIV3Schema`, {
+          hasStatusSubresource: hasStatus,
+          compiler,
+        }),
       );
     checkOncePerPath(versionPaths.subresources(index), () =>
       validateSubresources(version.subresources, versionPaths.subresources(index)),

@@ -64,9 +64,9 @@ function resourceText(
   return `${name}: ${percent(current?.averageUtilization, "<unknown>")}/${percent(target?.averageUtilization, "<auto>")}`;
 }
 
-function defaultRules(rules: HPAScalingRules | undefined, preset: HPAScalingRules): HPAScalingRules {
+function defaultRules(rules: HPAScalingRules | undefined, defaults: HPAScalingRules): HPAScalingRules {
   const specifiedEntries = Object.entries(rules ?? {}).filter(([, value]) => value !== undefined);
-  return { ...preset, ...Object.fromEntries(specifiedEntries) };
+  return { ...defaults, ...Object.fromEntries(specifiedEntries) };
 }
 
 function defaultAutoscaler({ spec }: HorizontalPodAutoscaler): void {

@@ -37,7 +37,7 @@ export interface CalendarSchedule {
    * True if the day-of-month or day-of-week field is "*". A day must then match both fields; otherwise, matching either
    * field is enough.
    */
-  readonly anyDay: boolean;
+  readonly hasWildcardDay: boolean;
 }
 
 export interface Schedule {
@@ -100,7 +100,7 @@ function parseTimes(text: string): Schedule["times"] | string {
     days: days.all,
     months: months.all,
     weekdays: weekdays.all,
-    anyDay: days.any || weekdays.any,
+    hasWildcardDay: days.any || weekdays.any,
   };
 }
 

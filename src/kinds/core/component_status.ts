@@ -40,7 +40,7 @@ export const componentStatusKind = defineKind<typeof ComponentStatus>({
   shortNames: ["cs"],
   namespaced: false,
   schema: ComponentStatus,
-  deprecation: "v1 ComponentStatus is deprecated in v1.19+",
+  deprecationWarning: "v1 ComponentStatus is deprecated in v1.19+",
   verbs: ["get", "list"],
   columns: [
     nameColumn,

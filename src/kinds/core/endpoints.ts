@@ -96,7 +96,7 @@ export const endpointsKind = defineKind<typeof Endpoints>({
   shortNames: ["ep"],
   namespaced: true,
   schema: Endpoints,
-  deprecation: "v1 Endpoints is deprecated in v1.33+; use discovery.k8s.io/v1 EndpointSlice",
+  deprecationWarning: "v1 Endpoints is deprecated in v1.33+; use discovery.k8s.io/v1 EndpointSlice",
   columns: [
     nameColumn,
     {

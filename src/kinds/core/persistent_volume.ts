@@ -63,7 +63,7 @@ export const persistentVolumeKind = defineKind<typeof PersistentVolume>({
   kind: "PersistentVolume",
   plural: "persistentvolumes",
   singular: "persistentvolume",
-  deleteShowsObject: true,
+  returnsDeletedObject: true,
   shortNames: ["pv"],
   namespaced: false,
   schema: PersistentVolume,

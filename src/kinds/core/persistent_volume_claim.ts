@@ -211,7 +211,7 @@ export const persistentVolumeClaimKind = defineKind<typeof PersistentVolumeClaim
   kind: "PersistentVolumeClaim",
   plural: "persistentvolumeclaims",
   singular: "persistentvolumeclaim",
-  deleteShowsObject: true,
+  returnsDeletedObject: true,
   shortNames: ["pvc"],
   namespaced: true,
   schema: PersistentVolumeClaim,

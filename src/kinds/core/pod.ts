@@ -33,7 +33,7 @@ export const podKind = defineKind<typeof Pod>({
   kind: "Pod",
   plural: "pods",
   singular: "pod",
-  deleteShowsObject: true,
+  returnsDeletedObject: true,
   shortNames: ["po"],
   categories: ["all"],
   namespaced: true,

@@ -23,7 +23,7 @@ export const podTemplateKind = defineKind<typeof PodTemplate>({
   kind: "PodTemplate",
   plural: "podtemplates",
   singular: "podtemplate",
-  deleteShowsObject: true,
+  returnsDeletedObject: true,
   namespaced: true,
   schema: PodTemplate,
   generation: true,

@@ -20,7 +20,7 @@ export const resourceQuotaKind = defineKind<typeof ResourceQuota>({
   kind: "ResourceQuota",
   plural: "resourcequotas",
   singular: "resourcequota",
-  deleteShowsObject: true,
+  returnsDeletedObject: true,
   shortNames: ["quota"],
   namespaced: true,
   schema: ResourceQuota,
@@ -51,13 +51,13 @@ export const resourceQuotaKind = defineKind<typeof ResourceQuota>({
 });
 
 /**
- * Formats quota usage, such as "pods: 1/10, requests.cpu: 100m/2". `limits` selects either the "limits.*" resources or
+ * Formats quota usage, such as "pods: 1/10, requests.cpu: 100m/2". `showsLimits` selects either the "limits.*" resources or
  * all others.
  */
-function usageText({ status }: Observed<ResourceQuota>, limits: boolean): string {
+function usageText({ status }: Observed<ResourceQuota>, showsLimits: boolean): string {
   const { hard = {}, used = {} } = status;
   return Object.keys(hard)
-    .filter((name) => name.startsWith("limits.") === limits)
+    .filter((name) => name.startsWith("limits.") === showsLimits)
     .sort()
     .map((name) => `${name}: ${used[name] ?? "0"}/${hard[name]}`)
     .join(", ");

@@ -50,7 +50,7 @@ export const serviceKind = defineKind<typeof Service>({
   kind: "Service",
   plural: "services",
   singular: "service",
-  deleteShowsObject: true,
+  returnsDeletedObject: true,
   shortNames: ["svc"],
   categories: ["all"],
   namespaced: true,

@@ -25,7 +25,7 @@ export const serviceAccountKind = defineKind<typeof ServiceAccount>({
   kind: "ServiceAccount",
   plural: "serviceaccounts",
   singular: "serviceaccount",
-  deleteShowsObject: true,
+  returnsDeletedObject: true,
   shortNames: ["sa"],
   namespaced: true,
   schema: ServiceAccount,

@@ -17,7 +17,7 @@ import { type Converter, customVersions } from "./conversion.ts";
 import { setDefaults } from "./defaulting.ts";
 import { rootDescriptor } from "./descriptor.ts";
 import { fieldAt, setFieldAt } from "./field_path.ts";
-import { type ObjectCheck, validateObject, validateStatusPart } from "./object_validation.ts";
+import { type ObjectValidator, validateObject, validateStatusPart } from "./object_validation.ts";
 import { printerColumns } from "./printer_columns.ts";
 import { prune } from "./prune.ts";
 import { publishedSchema } from "./published_schema.ts";
@@ -78,7 +78,7 @@ function kindOf(
   const schema = schemaOf(version) ?? openSchema;
   const apiVersion = apiVersionOf(group, version.name);
   // The CEL rules are compiled lazily, on the first write.
-  let validator: ObjectCheck | undefined;
+  let validator: ObjectValidator | undefined;
   const getValidator = () => {
     validator ??= { schema, compiler, rules: compiler?.rules(schema) };
     return validator;
@@ -88,7 +88,9 @@ function kindOf(
     version: version.name,
     apiVersion,
     versions,
-    ...(version.deprecated ? { deprecation: version.deprecationWarning ?? `${apiVersion} ${kind} is deprecated` } : {}),
+    ...(version.deprecated
+      ? { deprecationWarning: version.deprecationWarning ?? `${apiVersion} ${kind} is deprecated` }
+      : {}),
     kind,
     listKind: names.listKind || `${kind}List`,
     plural,

@@ -63,7 +63,7 @@ const { schema } = fc.letrec<{ schema: JsonSchema; some: readonly JsonSchema[] }
 test("pruning and defaulting are idempotent, and no step throws unexpectedly", () => {
   fc.assert(
     fc.property(schema, value, (anySchema, anyValue) => {
-      schemaProblems(anySchema, "schema", { status: true, compiler });
+      schemaProblems(anySchema, "schema", { hasStatusSubresource: true, compiler });
       let pruned: unknown;
       try {
         pruned = prune(anySchema, anyValue).object;

@@ -19,16 +19,16 @@ const blockingReasons: readonly FieldError["reason"][] = [
   "FieldValueTypeInvalid",
 ];
 
-export interface ObjectCheck {
+export interface ObjectValidator {
   readonly schema: JsonSchema;
   readonly compiler: SchemaCompiler | undefined;
   readonly rules: ObjectRules | undefined;
 }
 
 /** Validates a defaulted custom resource, except for its top-level metadata. `old` is absent on create. */
-export function validateObject(check: ObjectCheck, object: unknown, old?: unknown): FieldError[] {
-  const { schema, compiler } = check;
-  return withRuleErrors(check, object, old, [
+export function validateObject(validator: ObjectValidator, object: unknown, old?: unknown): FieldError[] {
+  const { schema, compiler } = validator;
+  return withRuleErrors(validator, object, old, [
     ...validateValue(schema, object, { old, compiler }),
     ...validateEmbedded(schema, object, ""),
     ...duplicateEntryErrors(schema, object, old),
@@ -36,18 +36,18 @@ export function validateObject(check: ObjectCheck, object: unknown, old?: unknow
 }
 
 /** Validates a write to /status. The schema is applied only to `status`. */
-export function validateStatusPart(check: ObjectCheck, object: JsonObject, old: JsonObject): FieldError[] {
-  const schema = getOwn(check.schema.properties, "status");
-  if (schema === undefined || object.status === undefined) return withRuleErrors(check, object, old, []);
-  const errors = validateValue(schema, object.status, { old: old.status, compiler: check.compiler });
-  return withRuleErrors(check, object, old, [
+export function validateStatusPart(validator: ObjectValidator, object: JsonObject, old: JsonObject): FieldError[] {
+  const schema = getOwn(validator.schema.properties, "status");
+  if (schema === undefined || object.status === undefined) return withRuleErrors(validator, object, old, []);
+  const errors = validateValue(schema, object.status, { old: old.status, compiler: validator.compiler });
+  return withRuleErrors(validator, object, old, [
     ...errors.map((error) => ({ ...error, field: error.field === "<nil>" ? "status" : `status.${error.field}` })),
     ...validateEmbedded(schema, object.status, "status"),
     ...duplicateEntryErrors(schema, object.status, old.status, "status"),
   ]);
 }
 
-function withRuleErrors({ rules }: ObjectCheck, object: unknown, old: unknown, errors: FieldError[]): FieldError[] {
+function withRuleErrors({ rules }: ObjectValidator, object: unknown, old: unknown, errors: FieldError[]): FieldError[] {
   if (rules === undefined) return errors;
   if (!errors.some(({ reason }) => blockingReasons.includes(reason)))
     return [...errors, ...rules.validate(object, old).errors];

@@ -1,6 +1,6 @@
 import { isRecord } from "../../lib/record.ts";
 import type { JsonSchema } from "../apiextensions/json_schema.ts";
-import type { Checked, CheckOptions } from "../kind.ts";
+import type { CheckOptions, CheckResult } from "../kind.ts";
 import { checkMessage } from "../machinery/check.ts";
 import { ObjectMeta } from "../meta/meta.ts";
 import { getOwn, type JsonObject, setOwn } from "./json_value.ts";
@@ -19,9 +19,9 @@ export function prune(
   value: unknown,
   options: CheckOptions = {},
   isResource = true,
-): Checked<unknown> {
+): CheckResult<unknown> {
   const pruner = new Pruner(options);
-  return { object: pruner.value(value, schema, isResource), problems: pruner.problems };
+  return { object: pruner.pruneValue(value, schema, isResource), problems: pruner.problems };
 }
 
 class Pruner {
@@ -37,13 +37,13 @@ class Pruner {
    * Prunes one value. The root object and embedded objects count as resources. Without a schema, all fields are
    * unknown.
    */
-  value(value: unknown, schema: JsonSchema | undefined, isResource: boolean): unknown {
+  pruneValue(value: unknown, schema: JsonSchema | undefined, isResource: boolean): unknown {
     if (Array.isArray(value)) {
       const itemSchema = itemsOf(schema);
       let copy: unknown[] | undefined;
       for (const [index, before] of value.entries()) {
         const after = this.#withPathStep(index, () =>
-          this.value(before, itemSchema, itemSchema?.["x-kubernetes-embedded-resource"] === true),
+          this.pruneValue(before, itemSchema, itemSchema?.["x-kubernetes-embedded-resource"] === true),
         );
         if (after === before) continue;
         copy ??= [...value];
@@ -51,21 +51,21 @@ class Pruner {
       }
       return copy ?? value;
     }
-    return isRecord(value) ? this.#object(value, schema, isResource) : value;
+    return isRecord(value) ? this.#pruneObject(value, schema, isResource) : value;
   }
 
-  #object(object: JsonObject, schema: JsonSchema | undefined, isResource: boolean): JsonObject {
+  #pruneObject(object: JsonObject, schema: JsonSchema | undefined, isResource: boolean): JsonObject {
     const preservesUnknownFields = schema?.["x-kubernetes-preserve-unknown-fields"] === true;
     let copy: JsonObject | undefined;
     for (const [name, before] of Object.entries(object)) {
       if (isResource && typeFields.includes(name)) continue;
       let after: unknown = before;
-      if (isResource && name === "metadata") after = this.#metadata(before);
+      if (isResource && name === "metadata") after = this.#pruneMetadata(before);
       else {
         const fieldSchema = getOwn(schema?.properties, name) ?? valuesOf(schema);
         if (fieldSchema !== undefined)
           after = this.#withPathStep(name, () =>
-            this.value(before, fieldSchema, fieldSchema["x-kubernetes-embedded-resource"] === true),
+            this.pruneValue(before, fieldSchema, fieldSchema["x-kubernetes-embedded-resource"] === true),
           );
         else if (!preservesUnknownFields) after = this.#reportUnknownField(name);
       }
@@ -77,7 +77,7 @@ class Pruner {
     return copy ?? object;
   }
 
-  #metadata(metadata: unknown): unknown {
+  #pruneMetadata(metadata: unknown): unknown {
     if (metadata === null || metadata === undefined) return undefined;
     const { object, problems } = checkMessage(ObjectMeta, metadata, this.#options);
     for (const problem of problems) {

@@ -31,11 +31,11 @@ const allowedAtRoot = new Set([
 export function schemaProblems(
   schema: JsonSchema,
   path: string,
-  options: { readonly status: boolean; readonly compiler?: SchemaCompiler | undefined },
+  options: { readonly hasStatusSubresource: boolean; readonly compiler?: SchemaCompiler | undefined },
 ): FieldError[] {
-  const { status, compiler } = options;
+  const { hasStatusSubresource, compiler } = options;
   const errors: FieldError[] = [];
-  if (status && schema.type !== undefined && schema.type !== "object")
+  if (hasStatusSubresource && schema.type !== undefined && schema.type !== "object")
     errors.push(
       invalidValue(
         `${path}.type`,
@@ -43,7 +43,7 @@ export function schemaProblems(
         'only "object" is allowed as the type at the root of the schema if the status subresource is enabled',
       ),
     );
-  else if (status && Object.keys(schema).some((keyword) => !allowedAtRoot.has(keyword)))
+  else if (hasStatusSubresource && Object.keys(schema).some((keyword) => !allowedAtRoot.has(keyword)))
     errors.push(
       invalidValue(
         path,
@@ -57,21 +57,21 @@ export function schemaProblems(
   const patternErrors = compiler === undefined ? [] : patternProblems(schema, path, compiler);
   errors.push(...patternErrors);
   if (structuralErrors.length === 0 && patternErrors.length === 0)
-    errors.push(...defaultProblems(schema, path, { root: true, inMetadata: false, compiler }));
-  errors.push(...keywordProblems(schema, path, { root: true, inMetadata: false }));
+    errors.push(...defaultProblems(schema, path, { isRoot: true, inMetadata: false, compiler }));
+  errors.push(...keywordProblems(schema, path, { isRoot: true, inMetadata: false }));
   // Rules are compiled only if the rest of the schema is valid.
   return compiler === undefined || errors.length > 0 ? errors : [...compiler.ruleProblems(schema, path)];
 }
 
 interface SchemaContext {
-  readonly root: boolean;
+  readonly isRoot: boolean;
   /** True inside an object's apiVersion, kind or metadata. */
   readonly inMetadata: boolean;
   /**
    * Set if defaults are forbidden at this position in the schema. The value completes the error message "must not be
    * set ...".
    */
-  readonly noDefault?: string;
+  readonly defaultForbiddenReason?: string;
 }
 
 const unsupportedKeywords = [
@@ -90,8 +90,8 @@ function keywordProblems(schema: JsonSchema, path: string, context: SchemaContex
   if (type === "null")
     errors.push(forbiddenValue(`${path}.type`, "type cannot be set to null, use nullable as an alternative"));
   if (type !== "" && !types.includes(type)) errors.push(notSupportedValue(`${path}.type`, type, types));
-  if (schema.default !== undefined && context.noDefault !== undefined)
-    errors.push(forbiddenValue(`${path}.default`, `must not be set ${context.noDefault}`));
+  if (schema.default !== undefined && context.defaultForbiddenReason !== undefined)
+    errors.push(forbiddenValue(`${path}.default`, `must not be set ${context.defaultForbiddenReason}`));
   for (const keyword of unsupportedKeywords) {
     const value = schema[keyword];
     if (value !== undefined && value !== "" && !(isRecord(value) && Object.keys(value).length === 0))
@@ -117,22 +117,22 @@ function keywordProblems(schema: JsonSchema, path: string, context: SchemaContex
   errors.push(...mergeProblems(schema, path));
 
   const childContext = {
-    root: false,
+    isRoot: false,
     inMetadata: context.inMetadata,
-    ...(context.noDefault ? { noDefault: context.noDefault } : {}),
+    ...(context.defaultForbiddenReason ? { defaultForbiddenReason: context.defaultForbiddenReason } : {}),
   };
   const values = additionalProperties === true ? undefined : valuesOf(schema);
   if (values !== undefined) {
     const contextOverrides = context.inMetadata
-      ? { noDefault: "inside additionalProperties applying to object metadata" }
+      ? { defaultForbiddenReason: "inside additionalProperties applying to object metadata" }
       : {};
     errors.push(...keywordProblems(values, `${path}.additionalProperties`, { ...childContext, ...contextOverrides }));
   }
-  const isResource = context.root || schema["x-kubernetes-embedded-resource"] === true;
+  const isResource = context.isRoot || schema["x-kubernetes-embedded-resource"] === true;
   for (const [name, property] of Object.entries(properties)) {
     const isMetaField = isResource && resourceFields.includes(name);
     const contextOverrides = isMetaField
-      ? { inMetadata: true, ...(context.root ? { noDefault: `in top-level ${name}` } : {}) }
+      ? { inMetadata: true, ...(context.isRoot ? { defaultForbiddenReason: `in top-level ${name}` } : {}) }
       : {};
     errors.push(...keywordProblems(property, `${path}.properties[${name}]`, { ...childContext, ...contextOverrides }));
   }
@@ -243,7 +243,7 @@ function keyProblems(keys: readonly string[], items: JsonSchema | undefined, pat
 }
 
 interface DefaultContext {
-  readonly root: boolean;
+  readonly isRoot: boolean;
   readonly inMetadata: boolean;
   readonly compiler: SchemaCompiler | undefined;
 }
@@ -267,10 +267,10 @@ function defaultProblems(schema: JsonSchema, path: string, context: DefaultConte
       errors.push({ ...error, field: error.field === "<nil>" || error.field === "" ? at : `${at}.${error.field}` });
   }
   const items = itemsOf(schema);
-  if (items !== undefined) errors.push(...defaultProblems(items, `${path}.items`, { ...context, root: false }));
+  if (items !== undefined) errors.push(...defaultProblems(items, `${path}.items`, { ...context, isRoot: false }));
   for (const [name, property] of Object.entries(schema.properties ?? {})) {
-    const inMetadata = context.inMetadata || ((context.root || embedded) && resourceFields.includes(name));
-    errors.push(...defaultProblems(property, `${path}.properties[${name}]`, { root: false, inMetadata, compiler }));
+    const inMetadata = context.inMetadata || ((context.isRoot || embedded) && resourceFields.includes(name));
+    errors.push(...defaultProblems(property, `${path}.properties[${name}]`, { isRoot: false, inMetadata, compiler }));
   }
   return errors;
 }

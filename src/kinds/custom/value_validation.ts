@@ -4,7 +4,7 @@ import type { JsonSchema } from "../apiextensions/json_schema.ts";
 import { sameValue } from "../machinery/equality.ts";
 import { tooManyItemsError } from "../machinery/validation.ts";
 import type { FieldError } from "../meta/status_error.ts";
-import { duplicateValue, invalidValue, requiredValue, tooLongValue, withoutCounting } from "../meta/status_error.ts";
+import { duplicateValue, invalidValue, requiredValue, tooLongValue, withoutErrorLimit } from "../meta/status_error.ts";
 import type { Pattern, SchemaCompiler } from "./compiler.ts";
 import { formatOf } from "./formats.ts";
 import { getOwn, type JsonObject } from "./json_value.ts";
@@ -17,7 +17,7 @@ const errorLimit = 100;
  */
 const defaultWorkLimit = 1_000_000;
 
-export interface ValueCheck {
+export interface ValueValidationOptions {
   /** The previous value, on an update. Unchanged values are not validated (ratcheting, KEP-4008). */
   readonly old?: unknown;
   /** If absent, patterns are not checked. */
@@ -35,10 +35,10 @@ export interface ValueCheck {
 export function validateValue(
   schema: JsonSchema,
   value: unknown,
-  { old, compiler, workLimit = defaultWorkLimit }: ValueCheck = {},
+  { old, compiler, workLimit = defaultWorkLimit }: ValueValidationOptions = {},
 ): FieldError[] {
   const validator = new ValueValidator(compiler, workLimit);
-  withoutCounting(() => validator.value(schema, value, old, ""));
+  withoutErrorLimit(() => validator.validate(schema, value, old, ""));
   return validator.errors;
 }
 
@@ -57,9 +57,9 @@ class ValueValidator {
   }
 
   /** Validates the value, unless it equals `old`. */
-  value(schema: JsonSchema, value: unknown, old: unknown, path: string): void {
+  validate(schema: JsonSchema, value: unknown, old: unknown, path: string): void {
     try {
-      this.#value(schema, value, old, path);
+      this.#checkValue(schema, value, old, path);
     } catch (error) {
       if (!(error instanceof WorkLimitExceeded)) throw error;
       this.#add(
@@ -72,23 +72,23 @@ class ValueValidator {
     }
   }
 
-  #value(schema: JsonSchema, value: unknown, old: unknown, path: string): void {
+  #checkValue(schema: JsonSchema, value: unknown, old: unknown, path: string): void {
     this.#spend(1);
     if (this.errors.length >= errorLimit || (old !== undefined && sameValue(value, old))) return;
-    if (!this.#type(schema, value, path) || value === null) {
-      if (value === null) this.#enum(schema, value, path);
+    if (!this.#checkType(schema, value, path) || value === null) {
+      if (value === null) this.#checkEnum(schema, value, path);
       return;
     }
-    this.#logicalKeywords(schema, value, path);
-    if (typeof value === "string") this.#string(schema, value, path);
-    else if (typeof value === "number" || typeof value === "bigint") this.#number(schema, value, path);
-    else if (Array.isArray(value)) this.#list(schema, value, old, path);
-    else if (isRecord(value)) this.#object(schema, value, old, path);
-    this.#enum(schema, value, path);
+    this.#checkLogicalKeywords(schema, value, path);
+    if (typeof value === "string") this.#checkString(schema, value, path);
+    else if (typeof value === "number" || typeof value === "bigint") this.#checkNumber(schema, value, path);
+    else if (Array.isArray(value)) this.#checkList(schema, value, old, path);
+    else if (isRecord(value)) this.#checkObject(schema, value, old, path);
+    this.#checkEnum(schema, value, path);
   }
 
   /** Returns false if the value has the wrong type, in which case no other keyword applies. */
-  #type(schema: JsonSchema, value: unknown, path: string): boolean {
+  #checkType(schema: JsonSchema, value: unknown, path: string): boolean {
     const expectedType = schema.type ?? (schema["x-kubernetes-int-or-string"] === true ? "integer,string" : undefined);
     if (expectedType === undefined || (value === null && schema.nullable === true)) return true;
     const actualType = typeName(value);
@@ -102,7 +102,7 @@ class ValueValidator {
     return false;
   }
 
-  #enum({ enum: allowed }: JsonSchema, value: unknown, path: string): void {
+  #checkEnum({ enum: allowed }: JsonSchema, value: unknown, path: string): void {
     if (allowed === undefined || allowed.length === 0) return;
     this.#spend(allowed.length);
     if (allowed.some((allowedValue) => sameValue(allowedValue, value))) return;
@@ -118,7 +118,7 @@ class ValueValidator {
     });
   }
 
-  #string(schema: JsonSchema, value: string, path: string): void {
+  #checkString(schema: JsonSchema, value: string, path: string): void {
     const { minLength = 0, maxLength, pattern, format } = schema;
     if (minLength > 0 || maxLength !== undefined) {
       // Count code points as Go does, not UTF-16 code units.
@@ -145,7 +145,7 @@ class ValueValidator {
     return compiled.test(value);
   }
 
-  #number(schema: JsonSchema, value: number | bigint, path: string): void {
+  #checkNumber(schema: JsonSchema, value: number | bigint, path: string): void {
     const { multipleOf, maximum, exclusiveMaximum, minimum, exclusiveMinimum, format } = schema;
     if (multipleOf !== undefined && !isMultiple(Number(value), multipleOf))
       this.#addInvalid(path, value, `should be a multiple of ${multipleOf}`);
@@ -157,7 +157,7 @@ class ValueValidator {
       this.#add(invalidValue(path, value, `Checked value must be of type integer with format int32 in ${path}`));
   }
 
-  #list(schema: JsonSchema, value: readonly unknown[], old: unknown, path: string): void {
+  #checkList(schema: JsonSchema, value: readonly unknown[], old: unknown, path: string): void {
     const { minItems = 0, maxItems, uniqueItems } = schema;
     if (value.length < minItems) this.#addInvalid(path, value.length, `should have at least ${minItems} items`);
     if (maxItems !== undefined && value.length > maxItems) this.#add(tooManyItemsError(path, value.length, maxItems));
@@ -170,11 +170,11 @@ class ValueValidator {
       keys && Array.isArray(old) ? new Map(old.map((item) => [keyOf(item, keys), item])) : undefined;
     for (const [index, item] of value.entries()) {
       if (this.errors.length >= errorLimit) return;
-      this.#value(items, item, keys && oldItemsByKey?.get(keyOf(item, keys)), `${path}[${index}]`);
+      this.#checkValue(items, item, keys && oldItemsByKey?.get(keyOf(item, keys)), `${path}[${index}]`);
     }
   }
 
-  #object(schema: JsonSchema, value: JsonObject, old: unknown, path: string): void {
+  #checkObject(schema: JsonSchema, value: JsonObject, old: unknown, path: string): void {
     const names = Object.keys(value);
     const { minProperties = 0, maxProperties, required = [], properties } = schema;
     if (names.length < minProperties)
@@ -188,11 +188,11 @@ class ValueValidator {
     for (const name of names) {
       const propertySchema = getOwn(properties, name) ?? additionalPropertiesSchema;
       if (propertySchema !== undefined)
-        this.#value(propertySchema, value[name], getOwn(oldObject, name), path === "" ? name : `${path}.${name}`);
+        this.#checkValue(propertySchema, value[name], getOwn(oldObject, name), path === "" ? name : `${path}.${name}`);
     }
   }
 
-  #logicalKeywords(schema: JsonSchema, value: unknown, path: string): void {
+  #checkLogicalKeywords(schema: JsonSchema, value: unknown, path: string): void {
     const { allOf = [], anyOf = [], oneOf = [], not } = schema;
     const quotedPath = JSON.stringify(path);
     if (anyOf.length > 0) {
@@ -228,7 +228,7 @@ class ValueValidator {
     const failures: FieldError[][] = [];
     for (const schema of schemas) {
       this.errors = [];
-      this.#value(schema, value, undefined, path);
+      this.#checkValue(schema, value, undefined, path);
       if (this.errors.length > 0) failures.push(this.errors);
     }
     this.errors = savedErrors;

@@ -1,6 +1,6 @@
 import { stringifyJson } from "../../lib/json/text.ts";
 import { isRecord } from "../../lib/record.ts";
-import type { AnyKind, Checked, CheckOptions, Kind, KubeObject } from "../kind.ts";
+import type { AnyKind, CheckOptions, CheckResult, Kind, KubeObject } from "../kind.ts";
 import { badRequest } from "../meta/status_error.ts";
 import { canonicalMicroTime, canonicalTime, durationMs, TimeError } from "../meta/timestamp.ts";
 import { fieldType, type Infer, type Message, type Type } from "../schema.ts";
@@ -30,25 +30,37 @@ export class TypeMismatch extends Error {
  *
  * Throws TypeMismatch.
  */
-export function checkMessage<M extends Message>(schema: M, value: unknown, options?: CheckOptions): Checked<Infer<M>> {
+export function checkMessage<M extends Message>(
+  schema: M,
+  value: unknown,
+  options?: CheckOptions,
+): CheckResult<Infer<M>> {
   const state = new CheckState(options?.fillRequired ?? true, options?.onlyCanonicalQuantities ?? false);
-  state.keepDisabled = options?.keepDisabled ?? false;
+  state.keepDisabledFields = options?.keepDisabledFields ?? false;
   const object = planOf(schema).check(value, state, goType(schema));
   // Safe cast: each field was checked against the descriptor from which Infer derives the type, and absent required
   // fields were filled in. With `fillRequired: false`, the caller accepts a partial object.
-  return { object: object as Infer<M>, problems: state.problems, ...(state.dropped && { dropped: state.dropped }) };
+  return {
+    object: object as Infer<M>,
+    problems: state.problems,
+    ...(state.droppedFieldWarnings && { droppedFieldWarnings: state.droppedFieldWarnings }),
+  };
 }
 
 /**
  * Checks untyped JSON against a kind's schema, and fills in a missing apiVersion or kind. Throws StatusError 400 on a
  * mismatch.
  */
-export function checkObject<T extends KubeObject>(kind: Kind<T>, value: unknown, options?: CheckOptions): Checked<T> {
+export function checkObject<T extends KubeObject>(
+  kind: Kind<T>,
+  value: unknown,
+  options?: CheckOptions,
+): CheckResult<T> {
   const cannotHandleError = (detail: string) => {
     const givenKind = isRecord(value) && typeof value.kind === "string" && value.kind !== "" ? value.kind : kind.kind;
     return badRequest(`${givenKind} in version "${kind.version}" cannot be handled as a ${kind.kind}: ${detail}`);
   };
-  let checked: Checked<unknown>;
+  let checked: CheckResult<unknown>;
   const input = options?.fillRequired === false ? value : withSpec(kind, value);
   try {
     checked = kind.check ? kind.check(input, options) : checkMessage(kind.schema, input, options);
@@ -91,9 +103,9 @@ class CheckState {
   readonly path: (string | number | { readonly key: string })[] = [];
   readonly fillRequired: boolean;
   /** The Go struct name of the message that is currently being checked. */
-  struct = "";
-  keepDisabled = false;
-  dropped: string[] | undefined;
+  structName = "";
+  keepDisabledFields = false;
+  droppedFieldWarnings: string[] | undefined;
 
   readonly onlyCanonicalQuantities: boolean;
 
@@ -102,16 +114,18 @@ class CheckState {
     this.onlyCanonicalQuantities = onlyCanonicalQuantities;
   }
 
-  unknownField(name: string): void {
+  reportUnknownField(name: string): void {
     if (this.problems.length >= problemLimit) return;
     const problem = `unknown field ${JSON.stringify(this.#pathOf(name))}`;
     if (!this.problems.includes(problem)) this.problems.push(problem);
   }
 
-  disabledField(name: string, gate: string): void {
-    this.dropped ??= [];
-    if (this.dropped.length >= problemLimit) return;
-    this.dropped.push(`${this.#pathOf(name)} is ignored: its feature gate ${gate} is off, as in Kubernetes by default`);
+  reportDisabledField(name: string, gate: string): void {
+    this.droppedFieldWarnings ??= [];
+    if (this.droppedFieldWarnings.length >= problemLimit) return;
+    this.droppedFieldWarnings.push(
+      `${this.#pathOf(name)} is ignored: its feature gate ${gate} is off, as in Kubernetes by default`,
+    );
   }
 
   #pathOf(name: string): string {
@@ -123,9 +137,9 @@ class CheckState {
     return truncate(text === "" ? name : `${text}.${name}`, maxPathLength);
   }
 
-  mismatch(value: unknown, goType: string, description = jsonTypeOf(value)): TypeMismatch {
+  mismatchError(value: unknown, goType: string, description = jsonTypeOf(value)): TypeMismatch {
     const fields = this.path.filter((step) => typeof step === "string").join(".");
-    const target = fields === "" ? "Go value" : `Go struct field ${this.struct}.${fields}`;
+    const target = fields === "" ? "Go value" : `Go struct field ${this.structName}.${fields}`;
     return new TypeMismatch(`json: cannot unmarshal ${description} into ${target} of type ${goType}`);
   }
 }
@@ -163,8 +177,10 @@ function planOf(message: Message): Plan {
   if (cached !== undefined) return cached;
   const fields = new Map<string, FieldPlan>();
   const required: { readonly name: string; readonly zero: () => unknown; readonly plan: FieldPlan }[] = [];
-  const struct = shortName(message);
-  const plan: Plan = { check: (value, state, goType) => checkFields(value, state, goType, struct, fields, required) };
+  const structName = shortName(message);
+  const plan: Plan = {
+    check: (value, state, goType) => checkFields(value, state, goType, structName, fields, required),
+  };
   // Cache the plan before building its fields, because a message may be recursive.
   plans.set(message, plan);
   for (const [name, field] of Object.entries(message.fields)) {
@@ -186,19 +202,19 @@ function checkFields(
   value: unknown,
   state: CheckState,
   goType: string,
-  struct: string,
+  structName: string,
   fields: ReadonlyMap<string, FieldPlan>,
   required: readonly { readonly name: string; readonly zero: () => unknown; readonly plan: FieldPlan }[],
 ): unknown {
-  if (!isRecord(value)) throw state.mismatch(value, goType);
-  const outerStruct = state.struct;
-  state.struct = struct;
+  if (!isRecord(value)) throw state.mismatchError(value, goType);
+  const outerStruct = state.structName;
+  state.structName = structName;
   let copy: Record<string, unknown> | undefined;
   for (const name of Object.keys(value)) {
     const before = value[name];
     const field = fields.get(name);
     if (field === undefined || before === null || before === undefined) {
-      if (field === undefined && before !== undefined) state.unknownField(name);
+      if (field === undefined && before !== undefined) state.reportUnknownField(name);
       copy ??= { ...value };
       delete copy[name];
       continue;
@@ -206,8 +222,8 @@ function checkFields(
     state.path.push(name);
     const after = field.check(before, state, field.goType);
     state.path.pop();
-    if (field.disabledGate !== undefined && !state.keepDisabled) {
-      if (!(field.omitsZero && isZero(after))) state.disabledField(name, field.disabledGate);
+    if (field.disabledGate !== undefined && !state.keepDisabledFields) {
+      if (!(field.omitsZero && isZero(after))) state.reportDisabledField(name, field.disabledGate);
       copy ??= { ...value };
       delete copy[name];
     } else if (field.omitsZero && state.fillRequired && isZero(after)) {
@@ -225,7 +241,7 @@ function checkFields(
       copy[name] = plan.check(zero(), state, plan.goType);
     }
   }
-  state.struct = outerStruct;
+  state.structName = outerStruct;
   return copy ?? value;
 }
 
@@ -268,7 +284,7 @@ function zeroOf(type: Type): unknown {
 function checkList(item: Type): Check {
   const check = checkOf(item);
   return (value, state, goType) => {
-    if (!Array.isArray(value)) throw state.mismatch(value, goType);
+    if (!Array.isArray(value)) throw state.mismatchError(value, goType);
     const itemType = goType.startsWith("[]") ? goType.slice(2) : goType;
     let copy: unknown[] | undefined;
     for (let index = 0; index < value.length; index++) {
@@ -288,7 +304,7 @@ function checkList(item: Type): Check {
 function checkMap(valueType: Type): Check {
   const check = checkOf(valueType);
   return (value, state, goType) => {
-    if (!isRecord(value)) throw state.mismatch(value, goType);
+    if (!isRecord(value)) throw state.mismatchError(value, goType);
     const itemType = goType.startsWith("map[string]")
       ? goType.slice("map[string]".length)
       : goType.endsWith("ResourceList")
@@ -321,9 +337,9 @@ const numberOf = (value: unknown) => (typeof value === "bigint" ? Number(value) 
 function checkInteger(minimum: number, maximum: number): Check {
   return (rawValue, state, goType) => {
     const value = numberOf(rawValue);
-    if (typeof value !== "number") throw state.mismatch(value, goType);
+    if (typeof value !== "number") throw state.mismatchError(value, goType);
     if (!Number.isInteger(value) || value < minimum || value > maximum)
-      throw state.mismatch(value, goType, `number ${JSON.stringify(value)}`);
+      throw state.mismatchError(value, goType, `number ${JSON.stringify(value)}`);
     return value;
   };
 }
@@ -343,7 +359,7 @@ const checkInt64: Check = (value, state, goType) =>
  */
 function checkText(canonical: (text: string) => string): Check {
   return (value, state, goType) => {
-    if (typeof value !== "string") throw state.mismatch(value, goType);
+    if (typeof value !== "string") throw state.mismatchError(value, goType);
     try {
       return canonical(value);
     } catch (error) {
@@ -358,22 +374,22 @@ const checkReformattedQuantity = checkText((text) => formatQuantity(parseQuantit
 
 const scalarChecks: Readonly<Record<Exclude<Type["type"], "message" | "list" | "map">, Check>> = {
   string(value, state, goType) {
-    if (typeof value !== "string") throw state.mismatch(value, goType);
+    if (typeof value !== "string") throw state.mismatchError(value, goType);
     return value;
   },
   boolean(value, state, goType) {
-    if (typeof value !== "boolean") throw state.mismatch(value, goType);
+    if (typeof value !== "boolean") throw state.mismatchError(value, goType);
     return value;
   },
   int32: checkInt32,
   int64: checkInt64,
   double(rawValue, state, goType) {
     const value = numberOf(rawValue);
-    if (typeof value !== "number") throw state.mismatch(value, goType);
+    if (typeof value !== "number") throw state.mismatchError(value, goType);
     return value;
   },
   bytes(value, state, goType) {
-    if (typeof value !== "string") throw state.mismatch(value, goType);
+    if (typeof value !== "string") throw state.mismatchError(value, goType);
     return canonicalBase64(value);
   },
   quantity(value, state, goType) {
@@ -389,12 +405,12 @@ const scalarChecks: Readonly<Record<Exclude<Type["type"], "message" | "list" | "
   time: checkText(canonicalTime),
   microTime: checkText(canonicalMicroTime),
   duration(value, state, goType) {
-    if (typeof value !== "string") throw state.mismatch(value, goType);
+    if (typeof value !== "string") throw state.mismatchError(value, goType);
     if (durationMs(value) === undefined) throw new TypeMismatch(`time: invalid duration ${JSON.stringify(value)}`);
     return value;
   },
   fieldsV1(value, state, goType) {
-    if (!isRecord(value)) throw state.mismatch(value, goType);
+    if (!isRecord(value)) throw state.mismatchError(value, goType);
     return value;
   },
   any: (value) => value,

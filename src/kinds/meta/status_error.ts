@@ -87,7 +87,7 @@ export function fieldErrors(validate: () => readonly FieldError[]): readonly Fie
  * Runs a function without counting its errors towards the limit, for example while trying anyOf alternatives. The
  * function must limit its own errors.
  */
-export function withoutCounting<T>(attempt: () => T): T {
+export function withoutErrorLimit<T>(attempt: () => T): T {
   const outerErrors = currentErrors;
   currentErrors = undefined;
   try {

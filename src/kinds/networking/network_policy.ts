@@ -113,24 +113,29 @@ function validatePeer(peer: DeepReadonly<NetworkPolicyPeer>, path: string): Erro
   return errors;
 }
 
-/** Returns all ingress and egress rules. `at` is a rule's field path, and `of` is the name of its peer list. */
+/** Returns all ingress and egress rules. `at` is a rule's field path, and `peersField` is the name of its peer list. */
 function rulesOf({ ingress = [], egress = [] }: DeepReadonly<NetworkPolicySpec>) {
   return [
     ...ingress.map(({ ports = [], from = [] }, index) => ({
       at: `spec.ingress[${index}]`,
       ports,
-      of: "from",
+      peersField: "from",
       peers: from,
     })),
-    ...egress.map(({ ports = [], to = [] }, index) => ({ at: `spec.egress[${index}]`, ports, of: "to", peers: to })),
+    ...egress.map(({ ports = [], to = [] }, index) => ({
+      at: `spec.egress[${index}]`,
+      ports,
+      peersField: "to",
+      peers: to,
+    })),
   ];
 }
 
 function validateSpec(spec: DeepReadonly<NetworkPolicySpec>): Errors {
   const errors = validateLabelSelector(spec.podSelector ?? {}, "spec.podSelector");
-  for (const { at, ports, of, peers } of rulesOf(spec)) {
+  for (const { at, ports, peersField, peers } of rulesOf(spec)) {
     for (const [index, port] of ports.entries()) errors.push(...validatePort(port, `${at}.ports[${index}]`));
-    for (const [index, peer] of peers.entries()) errors.push(...validatePeer(peer, `${at}.${of}[${index}]`));
+    for (const [index, peer] of peers.entries()) errors.push(...validatePeer(peer, `${at}.${peersField}[${index}]`));
   }
   const types = spec.policyTypes ?? [];
   if (types.length > policyTypes.length)
@@ -172,10 +177,10 @@ export const networkPolicyKind = defineKind<typeof NetworkPolicy>({
   },
   validate: ({ spec = {} }) => validateSpec(spec),
   warnings: ({ spec = {} }) =>
-    rulesOf(spec).flatMap(({ at, of, peers }) =>
+    rulesOf(spec).flatMap(({ at, peersField, peers }) =>
       peers.flatMap(({ ipBlock }, index) => {
         if (ipBlock === undefined) return [];
-        const block = `${at}.${of}[${index}].ipBlock`;
+        const block = `${at}.${peersField}[${index}].ipBlock`;
         return [
           ...cidrWarnings(ipBlock.cidr, `${block}.cidr`),
           ...(ipBlock.except ?? []).flatMap((text, exceptIndex) =>

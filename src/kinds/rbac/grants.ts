@@ -14,13 +14,13 @@ export function includesOrWildcard(list: readonly string[], requested: string): 
 }
 
 /**
- * Whether a rule's resource list covers `full` (a resource or "resource/subresource"). "*" covers every resource and
+ * Whether a rule's resource list covers `resourcePath` (a resource or "resource/subresource"). "*" covers every resource and
  * subresource. "*" followed by "/scale" covers that subresource of every resource.
  */
-export function coversResource(list: readonly string[], full: string): boolean {
-  if (includesOrWildcard(list, full)) return true;
-  const slash = full.indexOf("/");
-  return slash > 0 && list.includes(`*${full.slice(slash)}`);
+export function coversResource(list: readonly string[], resourcePath: string): boolean {
+  if (includesOrWildcard(list, resourcePath)) return true;
+  const slash = resourcePath.indexOf("/");
+  return slash > 0 && list.includes(`*${resourcePath.slice(slash)}`);
 }
 
 export function coversPath(list: readonly string[], path: string): boolean {

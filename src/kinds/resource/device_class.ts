@@ -33,7 +33,7 @@ export const deviceClassKind = defineKind<typeof DeviceClass>({
   kind: "DeviceClass",
   plural: "deviceclasses",
   singular: "deviceclass",
-  deleteShowsObject: true,
+  returnsDeletedObject: true,
   namespaced: false,
   schema: DeviceClass,
   generation: true,

@@ -46,7 +46,7 @@ export const deviceTaintRuleKind = defineKind<typeof DeviceTaintRule>({
   kind: "DeviceTaintRule",
   plural: "devicetaintrules",
   singular: "devicetaintrule",
-  deleteShowsObject: true,
+  returnsDeletedObject: true,
   namespaced: false,
   schema: DeviceTaintRule,
   status: true,

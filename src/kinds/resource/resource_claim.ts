@@ -218,7 +218,7 @@ export const resourceClaimKind = defineKind<typeof ResourceClaim>({
   kind: "ResourceClaim",
   plural: "resourceclaims",
   singular: "resourceclaim",
-  deleteShowsObject: true,
+  returnsDeletedObject: true,
   namespaced: true,
   schema: ResourceClaim,
   status: true,

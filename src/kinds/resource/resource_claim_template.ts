@@ -27,7 +27,7 @@ export const resourceClaimTemplateKind = defineKind<typeof ResourceClaimTemplate
   kind: "ResourceClaimTemplate",
   plural: "resourceclaimtemplates",
   singular: "resourceclaimtemplate",
-  deleteShowsObject: true,
+  returnsDeletedObject: true,
   namespaced: true,
   schema: ResourceClaimTemplate,
   columns: [nameColumn, ageColumn],

@@ -19,7 +19,7 @@ export const resourceSliceKind = defineKind<typeof ResourceSlice>({
   kind: "ResourceSlice",
   plural: "resourceslices",
   singular: "resourceslice",
-  deleteShowsObject: true,
+  returnsDeletedObject: true,
   namespaced: false,
   schema: ResourceSlice,
   generation: true,

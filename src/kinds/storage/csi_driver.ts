@@ -88,7 +88,7 @@ export const csiDriverKind = defineKind<typeof CSIDriver>({
   kind: "CSIDriver",
   plural: "csidrivers",
   singular: "csidriver",
-  deleteShowsObject: true,
+  returnsDeletedObject: true,
   namespaced: false,
   schema: CSIDriver,
   columns: [

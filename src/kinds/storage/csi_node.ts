@@ -72,7 +72,7 @@ export const csiNodeKind = defineKind<typeof CSINode>({
   kind: "CSINode",
   plural: "csinodes",
   singular: "csinode",
-  deleteShowsObject: true,
+  returnsDeletedObject: true,
   namespaced: false,
   schema: CSINode,
   status: true,

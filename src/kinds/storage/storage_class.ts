@@ -98,7 +98,7 @@ export const storageClassKind = defineKind<typeof StorageClass>({
   kind: "StorageClass",
   plural: "storageclasses",
   singular: "storageclass",
-  deleteShowsObject: true,
+  returnsDeletedObject: true,
   shortNames: ["sc"],
   namespaced: false,
   schema: StorageClass,

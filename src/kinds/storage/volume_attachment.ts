@@ -77,7 +77,7 @@ export const volumeAttachmentKind = defineKind<typeof VolumeAttachment>({
   kind: "VolumeAttachment",
   plural: "volumeattachments",
   singular: "volumeattachment",
-  deleteShowsObject: true,
+  returnsDeletedObject: true,
   namespaced: false,
   schema: VolumeAttachment,
   status: true,

@@ -22,7 +22,7 @@ export const volumeAttributesClassKind = defineKind<typeof VolumeAttributesClass
   kind: "VolumeAttributesClass",
   plural: "volumeattributesclasses",
   singular: "volumeattributesclass",
-  deleteShowsObject: true,
+  returnsDeletedObject: true,
   shortNames: ["vac"],
   namespaced: false,
   schema: VolumeAttributesClass,

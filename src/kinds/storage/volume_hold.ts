@@ -49,16 +49,16 @@ export function holdOf({ metadata }: AnnotatedObject): VolumeHold | undefined {
     return VolumeHold.parse(JSON.parse(text));
   } catch {
     const reason = `it has the annotation ${holdAnnotation}=${JSON.stringify(text.slice(0, 100))}`;
-    const finish = `wherry annotate pv ${metadata.name} ${holdAnnotation}-`;
-    return { version: 1, operation: "unknown", reason, finish, since: "" };
+    const finishCommand = `wherry annotate pv ${metadata.name} ${holdAnnotation}-`;
+    return { version: 1, operation: "unknown", reason, finish: finishCommand, since: "" };
   }
 }
 
 /** Returns a message for events and errors that explains why the volume is held and how to release it. */
-export function describeHold({ operation, reason, finish, cancel }: VolumeHold): string {
-  if (operation === "unknown") return `the volume is held because ${reason}. To release it, run "${finish}"`;
+export function describeHold({ operation, reason, finish: finishCommand, cancel }: VolumeHold): string {
+  if (operation === "unknown") return `the volume is held because ${reason}. To release it, run "${finishCommand}"`;
   const alternative = cancel === undefined ? "" : `, or cancel it with "${cancel}"`;
-  return `the volume is held because ${reason}. If that was interrupted, finish it with "${finish}"${alternative}`;
+  return `the volume is held because ${reason}. If that was interrupted, finish it with "${finishCommand}"${alternative}`;
 }
 
 /**

@@ -37,7 +37,7 @@ export interface AgentHub {
   readonly podCidrs: PodCidrs;
   readonly tunnels: AgentTunnels;
   readonly volumeCalls: AgentVolumeCalls;
-  readonly nodeRules: NonNullable<ApiCoreOptions["nodeRules"]>;
+  readonly nodeRules: NonNullable<ApiCoreOptions["createNodeAccessControl"]>;
   /** Connects the hub to the API, and returns the handlers for agents. Call it once, after the API has opened. */
   connect(
     api: { readonly admin: Client; readonly ca: KeyPair },

@@ -7,24 +7,24 @@ import { keptImagesConfigMap } from "../../additions/wherry_api/deploy/kept_imag
 import type { Attributes, Authorizer, Decision, EffectiveRules, ResourceAttributes } from "../../api/authorization.ts";
 import { agentNameOf } from "../../api/rbac/node_authorizer.ts";
 import type { NodeIndex } from "../../api/rbac/node_index.ts";
-import { eventsRule, on, read } from "../../api/rbac/rule_builders.ts";
+import { allow, eventsRule, read } from "../../api/rbac/rule_builders.ts";
 import { ruleAllows } from "../../api/rbac/rules.ts";
 import { dnsConfigMapNames } from "../../proxy/observed_dns.ts";
 import type { AgentRegistry } from "./registry.ts";
 
 /** The rules that apply to every agent. None of these resources holds credentials. */
 const rules = [
-  on(read, "", "nodes namespaces services persistentvolumes persistentvolumeclaims"),
-  on(read, "discovery.k8s.io", "endpointslices"),
-  on(read, "networking.k8s.io", "ingresses ingressclasses networkpolicies"),
-  on(read, "gateway.networking.k8s.io", "gatewayclasses gateways httproutes grpcroutes referencegrants"),
-  on(read, "gateway.networking.k8s.io", "tlsroutes tcproutes udproutes listenersets backendtlspolicies"),
-  on(read, "storage.k8s.io", "storageclasses"),
+  allow(read, "", "nodes namespaces services persistentvolumes persistentvolumeclaims"),
+  allow(read, "discovery.k8s.io", "endpointslices"),
+  allow(read, "networking.k8s.io", "ingresses ingressclasses networkpolicies"),
+  allow(read, "gateway.networking.k8s.io", "gatewayclasses gateways httproutes grpcroutes referencegrants"),
+  allow(read, "gateway.networking.k8s.io", "tlsroutes tcproutes udproutes listenersets backendtlspolicies"),
+  allow(read, "storage.k8s.io", "storageclasses"),
   eventsRule,
-  on("create update patch delete", "", "persistentvolumes"),
-  on("create update", "", "persistentvolumeclaims"),
-  on("update", "", "persistentvolumeclaims/status"),
-  on("get create update", "storage.k8s.io", "csistoragecapacities"),
+  allow("create update patch delete", "", "persistentvolumes"),
+  allow("create update", "", "persistentvolumeclaims"),
+  allow("update", "", "persistentvolumeclaims/status"),
+  allow("get create update", "storage.k8s.io", "csistoragecapacities"),
 ].map((rule) => rule());
 
 const systemConfigMaps: readonly string[] = [...dnsConfigMapNames, keptImagesConfigMap.name];

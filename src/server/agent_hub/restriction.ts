@@ -248,7 +248,7 @@ export class AgentRestriction implements AdmissionPlugin {
       );
       return selectedNodeOf(old) === agent && isHandedBack ? undefined : "can only hand a claim back to the scheduler";
     }
-    if (old !== undefined && this.#options.index.needs(agent, namespace, ({ claims }) => claims.has(name)))
+    if (old !== undefined && this.#options.index.anyPodUses(agent, namespace, ({ claims }) => claims.has(name)))
       return undefined;
     const { volumeName } = claim.spec;
     const volume = volumeName ? await this.#find(persistentVolumeKind, { name: volumeName }) : undefined;

@@ -94,14 +94,17 @@ export async function openApiServer(
     nodePortRange: { first: config.nodePortRange.from, last: config.nodePortRange.to },
     tolerationSeconds: config.tolerationSeconds,
     isServerReachable: (nodeName) => agents.tunnels.isConnected(nodeName) ?? servers.isReachable(nodeName),
-    nodeRules: agents.nodeRules,
+    createNodeAccessControl: agents.nodeRules,
     admission: cluster === undefined ? [rejectBackupSchedules] : [],
     cipher,
     httpClient: env.httpClient,
     kubelets: rpc.kubelets,
-    authentication: { ...(await authenticationOptions(config, adminToken, env)), isEarlierServer: rpc.isEarlierServer },
+    authentication: {
+      ...(await authenticationOptions(config, adminToken, env)),
+      runsOlderRelease: rpc.isEarlierServer,
+    },
     builtInDefinitions: loadGatewayDefinitions,
-    changed: config.history.maxDays === 0 ? undefined : recordChanges(store, env),
+    onUpdated: config.history.maxDays === 0 ? undefined : recordChanges(store, env),
   });
   lifecycle.onStop(() => core.close());
   await core.refreshKinds();

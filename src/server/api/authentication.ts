@@ -1,7 +1,7 @@
 /** Configures authentication other than ServiceAccounts: the admin token, the token file and OpenID Connect. */
 import type { AuthenticationOptions } from "../../api/authentication/authentication.ts";
-import { type KnownToken, knownToken, type TokenVerifier } from "../../api/authentication/bearer_tokens.ts";
-import { type OidcSettings, OidcUsers } from "../../api/authentication/oidc_users.ts";
+import { type StaticToken, staticToken, type TokenVerifier } from "../../api/authentication/bearer_tokens.ts";
+import { type OidcSettings, OidcVerifier } from "../../api/authentication/oidc_verifier.ts";
 import { readTokenFile } from "../../api/authentication/token_file.ts";
 import type { Disk } from "../../env/disk.ts";
 import type { Env } from "../../env/env.ts";
@@ -16,12 +16,12 @@ export async function authenticationOptions(
   env: Env,
 ): Promise<AuthenticationOptions> {
   const tokens = [
-    knownToken(adminToken, { name: "wherry-admin", groups: ["system:masters"] }),
+    staticToken(adminToken, { name: "wherry-admin", groups: ["system:masters"] }),
     ...(await staticTokens(config.tokenAuthFile, env.disk)),
   ];
   return {
     issuer: `https://kubernetes.default.svc.${config.clusterDomain}`,
-    knownTokens: () => tokens,
+    staticTokens: () => tokens,
     verifiers: await oidcVerifiers(config.oidc, env),
   };
 }
@@ -34,7 +34,7 @@ async function readText(disk: Disk, path: string, flag: string): Promise<string>
   }
 }
 
-async function staticTokens(path: string | undefined, disk: Disk): Promise<readonly KnownToken[]> {
+async function staticTokens(path: string | undefined, disk: Disk): Promise<readonly StaticToken[]> {
   if (path === undefined) return [];
   const text = await readText(disk, path, "token-auth-file");
   try {
@@ -66,5 +66,5 @@ export async function readOidcClientSecret(
 
 async function oidcVerifiers(oidc: Config["oidc"], { disk, httpClient, clock, log }: Env): Promise<TokenVerifier[]> {
   const settings = await oidcSettings(oidc, disk);
-  return settings ? [new OidcUsers({ settings, httpClient, clock, log: log.with({ area: "api" }) })] : [];
+  return settings ? [new OidcVerifier({ settings, httpClient, clock, log: log.with({ area: "api" }) })] : [];
 }

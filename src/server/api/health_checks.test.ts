@@ -17,13 +17,13 @@ test("a server without a leader fails its readiness check, but not its liveness 
   });
   const failingChecks = async () => {
     const results = await Promise.all(
-      checks.map(async ({ name, live, check }) => ((await check()) ? [{ name, live }] : [])),
+      checks.map(async ({ name, affectsLiveness, check }) => ((await check()) ? [{ name, affectsLiveness }] : [])),
     );
     return results.flat();
   };
   expect(await failingChecks()).toEqual([]);
   for (const other of others) other.kill();
   await cluster.until(() => store.status().leaderId === 0n);
-  expect(await failingChecks()).toEqual([{ name: "etcd-readiness", live: false }]);
+  expect(await failingChecks()).toEqual([{ name: "etcd-readiness", affectsLiveness: false }]);
   await cluster.close();
 });

@@ -25,14 +25,14 @@ export function healthChecks({
     externalEtcdProblem === undefined
       ? {
           name: "etcd",
-          live: true,
+          affectsLiveness: true,
           check: () => (store.status().alarm === "CORRUPT" ? "the store is corrupt: see the log" : undefined),
         }
       : // Not a liveness check, because restarting this server does not fix an external etcd.
-        { name: "etcd", live: false, check: externalEtcdProblem },
+        { name: "etcd", affectsLiveness: false, check: externalEtcdProblem },
     {
       name: "etcd-readiness",
-      live: false,
+      affectsLiveness: false,
       check() {
         const { alarm, leaderId } = store.status();
         if (alarm === "NOSPACE") return "no space left for writes: free up disk space";
@@ -43,14 +43,18 @@ export function healthChecks({
     },
     {
       name: "informer-sync",
-      live: false,
+      affectsLiveness: false,
       check: () => (isLoadingRoles() ? "the RBAC roles are still loading" : undefined),
     },
     {
       name: "poststarthook/rbac/bootstrap-roles",
-      live: false,
+      affectsLiveness: false,
       check: () => (isCreatingDefaultRoles() ? "the default RBAC roles are being created" : undefined),
     },
-    { name: "shutdown", live: false, check: () => (stopSignal.aborted ? "the server is shutting down" : undefined) },
+    {
+      name: "shutdown",
+      affectsLiveness: false,
+      check: () => (stopSignal.aborted ? "the server is shutting down" : undefined),
+    },
   ];
 }

@@ -8,7 +8,7 @@ import {
   type Availability,
   checkExtensionServer,
   type ExtensionOptions,
-  readExtension,
+  fetchExtensionJson,
 } from "../../api/aggregation/extension_server.ts";
 import type { Audit } from "../../api/audit/audit.ts";
 import type { CredentialOptions } from "../../api/credentials.ts";
@@ -137,7 +137,7 @@ export async function createRequestFilters(
     async readExtension(path) {
       const [, , group = "", version = ""] = path.split("/");
       const apiService = aggregator.find(group, version);
-      return apiService && readExtension(extensions, apiService, path);
+      return apiService && fetchExtensionJson(extensions, apiService, path);
     },
     close: async () => auditing?.file.close(),
   };

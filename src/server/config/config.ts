@@ -1,7 +1,7 @@
 /** A node's configuration. read_config.ts creates it from flags, environment variables and the configuration file. */
 
 import type { BuildSettings } from "../../additions/builds/settings.ts";
-import type { OidcSettings } from "../../api/authentication/oidc_users.ts";
+import type { OidcSettings } from "../../api/authentication/oidc_verifier.ts";
 import type { TolerationSeconds } from "../../kinds/core/pod/admission.ts";
 import type { NodeSettings } from "../../node/node_settings.ts";
 import type { AcmeSettings } from "./acme_flags.ts";
@@ -71,7 +71,7 @@ export interface Config extends AddressSettings, NetworkSettings {
   /** The arguments for `wherry restore`, which runs at startup if the data directory has no store. */
   readonly restoreArguments?: readonly string[] | undefined;
   readonly tokenAuthFile: string | undefined;
-  /** OpenID Connect authentication; see api/authentication/oidc_users.ts. */
+  /** OpenID Connect authentication; see api/authentication/oidc_verifier.ts. */
   readonly oidc: (Omit<OidcSettings, "caPem"> & { readonly caFile: string | undefined }) | undefined;
   /** The OIDC client secret for the console's sign-in. Absent for a public client. */
   readonly oidcClientSecret?: { readonly file: string } | { readonly value: string } | undefined;

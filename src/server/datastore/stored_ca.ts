@@ -25,7 +25,7 @@ export async function loadStoredCa(store: Store, pki: Pki, spec: StoredCaSpec, c
   if (existing !== undefined) return parse(existing.value, spec, cipher);
   const created = await createCa(pki, spec.commonName);
   const plain = new TextEncoder().encode(JSON.stringify(created));
-  const value = cipher?.covers(spec.key) ? cipher.encrypt(spec.key, plain) : plain;
+  const value = cipher?.shouldEncrypt(spec.key) ? cipher.encrypt(spec.key, plain) : plain;
   const { results } = await store.txn({
     compare: [{ key, target: "create", result: "=", operand: 0 }],
     success: [{ type: "put", key, value }],

@@ -32,15 +32,15 @@ export function historyService(options: HistoryServiceOptions): HistoryService {
   const { history, rpc } = options;
   const service: HistoryService = {
     async read(query) {
-      const { namespace, sinceMs, withLines, isOwn } = query;
+      const { namespace, sinceMs, includesLogLines, isLocalOnly } = query;
       const currentNamespace = namespace === undefined ? undefined : (await options.namespaces()).get(namespace);
       const isWanted = (event: HistoryEvent) =>
         namespace === undefined ||
         (event.namespace === namespace && (currentNamespace === undefined || belongsTo(event, currentNamespace)));
       const [localEvents, outcomes] = await Promise.all([
         history.read(sinceMs, isWanted),
-        // `isOwn` requests only this server's history.
-        isOwn ? [] : Array.fromAsync(rpc.callServers(readHistory, { namespace, sinceMs }, peerTimeoutMs)),
+        // `isLocalOnly` requests only this server's history.
+        isLocalOnly ? [] : Array.fromAsync(rpc.callServers(readHistory, { namespace, sinceMs }, peerTimeoutMs)),
       ]);
       const mergedEvents = new Map<string, HistoryEvent>();
       for (const { namespaceUid: _, ...event } of localEvents) addOrMergeEvent(mergedEvents, event);
@@ -49,11 +49,13 @@ export function historyService(options: HistoryServiceOptions): HistoryService {
       );
       for (const event of peerEvents.filter(isWanted)) addOrMergeEvent(mergedEvents, event, mergeReplicas);
       const latest = [...mergedEvents.values()].sort((a, b) => a.lastMs - b.lastMs).slice(-maxEvents);
-      return latest.map(({ lastLines, ...event }) => asEvent(withLines && lastLines ? { ...event, lastLines } : event));
+      return latest.map(({ lastLines, ...event }) =>
+        asEvent(includesLogLines && lastLines ? { ...event, lastLines } : event),
+      );
     },
   };
   rpc.handlers.handle(readHistory, async (query) => ({
-    items: [...(await service.read({ ...query, withLines: true, isOwn: true }))],
+    items: [...(await service.read({ ...query, includesLogLines: true, isLocalOnly: true }))],
   }));
   return service;
 }

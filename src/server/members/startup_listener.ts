@@ -70,7 +70,7 @@ export async function serveUntilStoreReady(
 }
 
 const checks: readonly HealthCheck[] = [
-  { name: "etcd-readiness", live: false, check: () => "this server is waiting for the other servers" },
+  { name: "etcd-readiness", affectsLiveness: false, check: () => "this server is waiting for the other servers" },
 ];
 
 async function respond(

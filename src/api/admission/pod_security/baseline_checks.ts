@@ -1,4 +1,12 @@
-import { type Check, containersOf, describeContainers, plural, quoteNames, settersOf, unique } from "./checked_pod.ts";
+import {
+  type Check,
+  containersOf,
+  describeContainers,
+  describeViolators,
+  plural,
+  quoteNames,
+  unique,
+} from "./checked_pod.ts";
 
 /** The checks of the baseline Pod Security Standard. The `reason` and `detail` texts match Kubernetes'. */
 
@@ -103,15 +111,15 @@ export const appArmorProfile: Check = ({ annotations, spec }) => {
       ([key, value]) => key.startsWith(appArmorAnnotationPrefix) && !/^$|^runtime\/default$|^localhost\//.test(value),
     )
     .map(([key, value]) => `${key}=${JSON.stringify(value)}`);
-  const setters = [
-    settersOf(podProfileType !== undefined, violators),
+  const violatorsText = [
+    describeViolators(podProfileType !== undefined, violators),
     forbiddenAnnotations.length === 0 ? undefined : plural(forbiddenAnnotations.length, "annotation", "annotations"),
   ].filter((each) => each !== undefined);
-  if (setters.length === 0) return undefined;
+  if (violatorsText.length === 0) return undefined;
   const values = [...unique(types), ...forbiddenAnnotations.sort()];
   return {
     reason: plural(values.length, "forbidden AppArmor profile", "forbidden AppArmor profiles"),
-    detail: `${setters.join(" and ")} must not set AppArmor profile type to ${quoteNames(values)}`,
+    detail: `${violatorsText.join(" and ")} must not set AppArmor profile type to ${quoteNames(values)}`,
   };
 };
 
@@ -129,8 +137,8 @@ export function seLinuxOptions(...allowedTypes: readonly string[]): Check {
       const options = securityContext?.seLinuxOptions;
       return options !== undefined && isForbidden(options);
     });
-    const setters = settersOf(isPodViolating, violators);
-    if (setters === undefined) return undefined;
+    const violatorsText = describeViolators(isPodViolating, violators);
+    if (violatorsText === undefined) return undefined;
     const options = [
       isPodViolating ? podOptions : undefined,
       ...violators.map(({ securityContext }) => securityContext?.seLinuxOptions),
@@ -145,7 +153,7 @@ export function seLinuxOptions(...allowedTypes: readonly string[]): Check {
     ];
     return {
       reason: "seLinuxOptions",
-      detail: `${setters} set forbidden securityContext.seLinuxOptions: ${problems.join("; ")}`,
+      detail: `${violatorsText} set forbidden securityContext.seLinuxOptions: ${problems.join("; ")}`,
     };
   };
 }
@@ -182,13 +190,13 @@ export const seccompProfile: Check = ({ spec }) => {
   const violators = containersOf(spec).filter(({ securityContext }) =>
     isForbiddenType(securityContext?.seccompProfile?.type),
   );
-  const setters = settersOf(isForbiddenType(podType), violators);
-  if (setters === undefined) return undefined;
+  const violatorsText = describeViolators(isForbiddenType(podType), violators);
+  if (violatorsText === undefined) return undefined;
   const types = [podType, ...violators.map(({ securityContext }) => securityContext?.seccompProfile?.type)];
   const forbidden = quoteNames(unique(types.flatMap((type) => (isForbiddenType(type) ? (type ?? []) : []))));
   return {
     reason: "seccompProfile",
-    detail: `${setters} must not set securityContext.seccompProfile.type to ${forbidden}`,
+    detail: `${violatorsText} must not set securityContext.seccompProfile.type to ${forbidden}`,
   };
 };
 
@@ -203,7 +211,10 @@ export function sysctls(...allowed: readonly string[]): Check {
 
 export const hostProcess: Check = ({ spec }) => {
   const violators = containersOf(spec).filter(({ securityContext }) => securityContext?.windowsOptions?.hostProcess);
-  const setters = settersOf(spec.securityContext?.windowsOptions?.hostProcess === true, violators);
-  if (setters === undefined) return undefined;
-  return { reason: "hostProcess", detail: `${setters} must not set securityContext.windowsOptions.hostProcess=true` };
+  const violatorsText = describeViolators(spec.securityContext?.windowsOptions?.hostProcess === true, violators);
+  if (violatorsText === undefined) return undefined;
+  return {
+    reason: "hostProcess",
+    detail: `${violatorsText} must not set securityContext.windowsOptions.hostProcess=true`,
+  };
 };

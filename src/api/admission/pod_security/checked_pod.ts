@@ -41,7 +41,7 @@ export function describeContainers(containers: readonly AnyContainer[]): string 
 /**
  * Describes where a forbidden value is set, such as `pod and container "a"`. Returns undefined if it is set nowhere.
  */
-export function settersOf(isSetByPod: boolean, containers: readonly AnyContainer[]): string | undefined {
+export function describeViolators(isSetByPod: boolean, containers: readonly AnyContainer[]): string | undefined {
   const setters = [...(isSetByPod ? ["pod"] : []), ...(containers.length > 0 ? [describeContainers(containers)] : [])];
   return setters.length === 0 ? undefined : setters.join(" and ");
 }

@@ -56,12 +56,12 @@ export class PodSecurity implements AdmissionPlugin {
     )
       return;
     const check = () => {
-      const policy = policyOf(this.#namespaces.in().get(request.namespace ?? "")?.metadata.labels);
+      const policy = policyOf(this.#namespaces.byName().get(request.namespace ?? "")?.metadata.labels);
       if (levelsOf(policy).every((level) => level === "privileged")) return;
       if (isPod) checkPod(request, policy);
       else checkTemplate(request, policy, templatePath ?? []);
     };
-    const loading = this.#namespaces.ready();
+    const loading = this.#namespaces.ensureLoaded();
     return loading ? loading.then(check) : check();
   }
 

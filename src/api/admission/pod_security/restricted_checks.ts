@@ -5,20 +5,22 @@ import {
   type CheckedPod,
   containersOf,
   describeContainers,
+  describeViolators,
   plural,
   quoteNames,
-  settersOf,
   unique,
 } from "./checked_pod.ts";
 
 /** The additional checks of the restricted Pod Security Standard. The `reason` and `detail` texts match Kubernetes'. */
 
 export const allowPrivilegeEscalation: Check = ({ spec }) => {
-  const bad = containersOf(spec).filter(({ securityContext }) => securityContext?.allowPrivilegeEscalation !== false);
-  if (bad.length === 0) return undefined;
+  const violators = containersOf(spec).filter(
+    ({ securityContext }) => securityContext?.allowPrivilegeEscalation !== false,
+  );
+  if (violators.length === 0) return undefined;
   return {
     reason: "allowPrivilegeEscalation != false",
-    detail: `${describeContainers(bad)} must set securityContext.allowPrivilegeEscalation=false`,
+    detail: `${describeContainers(violators)} must set securityContext.allowPrivilegeEscalation=false`,
   };
 };
 
@@ -57,14 +59,14 @@ const allowedVolumes = [
 export const restrictedVolumes: Check = ({ spec }) => {
   const typeOf = ({ name: _, ...source }: NonNullable<CheckedPod["spec"]["volumes"]>[number]) =>
     Object.entries(source).find(([, value]) => value !== undefined)?.[0] ?? "unknown";
-  const bad = (spec.volumes ?? []).filter((volume) => !allowedVolumes.includes(typeOf(volume)));
-  if (bad.length === 0) return undefined;
-  const names = `${plural(bad.length, "volume", "volumes")} ${quoteNames(bad.map(({ name }) => name))}`;
-  const types = unique(bad.map(typeOf));
+  const violators = (spec.volumes ?? []).filter((volume) => !allowedVolumes.includes(typeOf(volume)));
+  if (violators.length === 0) return undefined;
+  const names = `${plural(violators.length, "volume", "volumes")} ${quoteNames(violators.map(({ name }) => name))}`;
+  const types = unique(violators.map(typeOf));
   const noun = plural(types.length, "restricted volume type", "restricted volume types");
   return {
     reason: "restricted volume types",
-    detail: `${names} ${plural(bad.length, "uses", "use")} ${noun} ${quoteNames(types)}`,
+    detail: `${names} ${plural(violators.length, "uses", "use")} ${noun} ${quoteNames(types)}`,
   };
 };
 
@@ -73,11 +75,12 @@ export const runAsNonRoot: Check = ({ spec }) => {
   const settingOf = ({ securityContext }: AnyContainer) => securityContext?.runAsNonRoot;
   const podSetting = spec.securityContext?.runAsNonRoot;
   const containers = containersOf(spec);
-  const setters = settersOf(
+  const violatorsText = describeViolators(
     podSetting === false,
     containers.filter((each) => settingOf(each) === false),
   );
-  if (setters !== undefined) return { reason, detail: `${setters} must not set securityContext.runAsNonRoot=false` };
+  if (violatorsText !== undefined)
+    return { reason, detail: `${violatorsText} must not set securityContext.runAsNonRoot=false` };
   const containersWithoutSetting = podSetting ? [] : containers.filter((each) => settingOf(each) === undefined);
   if (containersWithoutSetting.length === 0) return undefined;
   return {
@@ -87,9 +90,11 @@ export const runAsNonRoot: Check = ({ spec }) => {
 };
 
 export const runAsUser: Check = ({ spec }) => {
-  const bad = containersOf(spec).filter(({ securityContext }) => securityContext?.runAsUser === 0);
-  const setters = settersOf(spec.securityContext?.runAsUser === 0, bad);
-  return setters === undefined ? undefined : { reason: "runAsUser=0", detail: `${setters} must not set runAsUser=0` };
+  const violators = containersOf(spec).filter(({ securityContext }) => securityContext?.runAsUser === 0);
+  const violatorsText = describeViolators(spec.securityContext?.runAsUser === 0, violators);
+  return violatorsText === undefined
+    ? undefined
+    : { reason: "runAsUser=0", detail: `${violatorsText} must not set runAsUser=0` };
 };
 
 /** The pod or every container must specify a seccomp profile. */

@@ -20,7 +20,7 @@ export function standardText({ level, minor }: Standard): string {
 interface VersionedCheck {
   readonly level: Level;
   /** Since this minor version, the restricted level replaces this check with a stricter one. */
-  readonly replacedSince?: number;
+  readonly replacedSinceMinor?: number;
   /**
    * The variants of this check, oldest first. Each variant applies from its Kubernetes minor version until the next
    * variant's.
@@ -53,9 +53,9 @@ const seLinuxTypes = ["container_t", "container_init_t", "container_kvm_t"];
  */
 const allChecks: readonly VersionedCheck[] = [
   { level: "baseline", versions: [[0, baseline.appArmorProfile]] },
-  { level: "baseline", replacedSince: 22, versions: [[0, baseline.capabilities]] },
+  { level: "baseline", replacedSinceMinor: 22, versions: [[0, baseline.capabilities]] },
   { level: "baseline", versions: [[0, baseline.hostNamespaces]] },
-  { level: "baseline", replacedSince: 0, versions: [[0, baseline.hostPathVolumes]] },
+  { level: "baseline", replacedSinceMinor: 0, versions: [[0, baseline.hostPathVolumes]] },
   { level: "baseline", versions: [[0, baseline.hostPorts]] },
   { level: "baseline", versions: [[34, baseline.hostProbes]] },
   { level: "baseline", versions: [[0, baseline.privileged]] },
@@ -75,7 +75,7 @@ const allChecks: readonly VersionedCheck[] = [
   },
   {
     level: "baseline",
-    replacedSince: 19,
+    replacedSinceMinor: 19,
     versions: [
       [0, baseline.seccompAnnotation],
       [19, baseline.seccompProfile],
@@ -136,9 +136,9 @@ const allChecks: readonly VersionedCheck[] = [
 export function violationsOf({ level, minor }: Standard, pod: CheckedPod): Violation[] {
   if (level === "privileged") return [];
   const version = minor === "latest" ? Number.MAX_VALUE : minor;
-  return allChecks.flatMap(({ level: checkLevel, versions, replacedSince = Number.POSITIVE_INFINITY }) => {
+  return allChecks.flatMap(({ level: checkLevel, versions, replacedSinceMinor = Number.POSITIVE_INFINITY }) => {
     if (checkLevel === "restricted" && level === "baseline") return [];
-    if (level === "restricted" && version >= replacedSince) return [];
+    if (level === "restricted" && version >= replacedSinceMinor) return [];
     return versions.findLast(([since]) => since <= version)?.[1](pod) ?? [];
   });
 }

@@ -32,7 +32,7 @@ export interface CompiledMutatingPolicy extends CompiledPolicy {
 
 export function compileConditions(
   conditions: readonly DeepReadonly<MatchCondition>[] = [],
-  options: EnvironmentOptions = { params: false },
+  options: EnvironmentOptions = { hasParams: false },
 ): Expression[] {
   if (conditions.length === 0) return [];
   const environment = admissionEnvironment(options);
@@ -40,7 +40,7 @@ export function compileConditions(
 }
 
 function compileSharedParts(spec: DeepReadonly<PolicySpec>, options: EnvironmentOptions) {
-  const conditions = compileConditions(spec.matchConditions, { params: options.params });
+  const conditions = compileConditions(spec.matchConditions, { hasParams: options.hasParams });
   const variables = compileVariables(spec.variables ?? [], options);
   return { conditions, variables, environment: admissionEnvironment({ ...options, variables: variables.type }) };
 }
@@ -53,8 +53,8 @@ export function compileValidatingPolicy(
   spec: DeepReadonly<ValidatingAdmissionPolicySpec>,
   types?: EnvironmentOptions["types"],
 ): CompiledValidatingPolicy {
-  const params = spec.paramKind !== undefined;
-  const { environment, ...shared } = compileSharedParts(spec, { params, ...(types === undefined ? {} : { types }) });
+  const hasParams = spec.paramKind !== undefined;
+  const { environment, ...shared } = compileSharedParts(spec, { hasParams, ...(types === undefined ? {} : { types }) });
   return {
     ...shared,
     validations: (spec.validations ?? []).map((validation) => {
@@ -82,7 +82,10 @@ export function mutationSource({ applyConfiguration, jsonPatch }: DeepReadonly<M
 }
 
 export function compileMutatingPolicy(spec: DeepReadonly<MutatingAdmissionPolicySpec>): CompiledMutatingPolicy {
-  const { environment, ...shared } = compileSharedParts(spec, { params: spec.paramKind !== undefined, patches: true });
+  const { environment, ...shared } = compileSharedParts(spec, {
+    hasParams: spec.paramKind !== undefined,
+    allowsPatchTypes: true,
+  });
   return {
     ...shared,
     mutations: (spec.mutations ?? []).map((mutation) => ({

@@ -17,8 +17,8 @@ import { PolicyVariables } from "./policy_variables.ts";
 /** Evaluates ValidatingAdmissionPolicies. This module is loaded lazily, once a policy has a binding. */
 
 /** A policy together with its bindings. */
-export type ValidatingHook = BoundPolicy<ValidatingAdmissionPolicySpec, ValidatingAdmissionPolicyBindingSpec>;
-type Call = Invocation<ValidatingAdmissionPolicySpec, ValidatingAdmissionPolicyBindingSpec>;
+export type BoundValidatingPolicy = BoundPolicy<ValidatingAdmissionPolicySpec, ValidatingAdmissionPolicyBindingSpec>;
+type PolicyInvocation = Invocation<ValidatingAdmissionPolicySpec, ValidatingAdmissionPolicyBindingSpec>;
 
 /** Caches compiled policies by spec object. Each revision of a policy has a different spec object. */
 const compiledPolicies = new WeakMap<ValidatingAdmissionPolicySpec, CompiledValidatingPolicy>();
@@ -40,19 +40,20 @@ const statusCodeByReason: Readonly<Record<string, number>> = {
 
 /** Evaluates all matching policies in name order. Throws a StatusError for the first denial. */
 export async function enforce(
-  hooks: readonly ValidatingHook[],
+  boundPolicies: readonly BoundValidatingPolicy[],
   request: AdmissionRequest,
   options: PolicyOptions,
 ): Promise<void> {
   const enforcement = new Enforcement(request, options);
-  for await (const call of invocationsFor(hooks, request, options)) await enforcement.evaluate(call);
+  for await (const invocation of invocationsFor(boundPolicies, request, options))
+    await enforcement.evaluate(invocation);
   enforcement.finish();
 }
 
 class Enforcement {
   readonly #request: AdmissionRequest;
   readonly #options: PolicyOptions;
-  #values: RequestValues | undefined;
+  #requestValues: RequestValues | undefined;
   readonly #denials: { readonly text: string; readonly reason: string }[] = [];
   readonly #auditedFailures: object[] = [];
   /** The values of the audit annotations, keyed by "POLICY/KEY". */
@@ -63,48 +64,48 @@ class Enforcement {
     this.#options = options;
   }
 
-  async evaluate(call: Call): Promise<void> {
-    const { policy, binding, params, problem } = call;
+  async evaluate(invocation: PolicyInvocation): Promise<void> {
+    const { policy, binding, params, configurationError } = invocation;
     const failsOpen = policy.spec.failurePolicy === "Ignore";
-    if (problem !== undefined || binding === undefined) {
-      if (!failsOpen) this.#deny(call, { message: problem ?? "", index: 0 });
+    if (configurationError !== undefined || binding === undefined) {
+      if (!failsOpen) this.#deny(invocation, { message: configurationError ?? "", index: 0 });
       return;
     }
-    const values = await valuesFor(this.#request, call.matchedKind, this.#values, this.#options);
-    this.#values = values;
+    const values = await valuesFor(this.#request, invocation.matchedKind, this.#requestValues, this.#options);
+    this.#requestValues = values;
     const { decisions } = values;
-    const program = compiledPolicies.get(policy.spec) ?? compileValidatingPolicy(policy.spec);
-    compiledPolicies.set(policy.spec, program);
+    const compiledPolicy = compiledPolicies.get(policy.spec) ?? compileValidatingPolicy(policy.spec);
+    compiledPolicies.set(policy.spec, compiledPolicy);
     const baseScope = values.variables(params);
     try {
-      if (!(await allConditionsMatch(program.conditions, baseScope, decisions))) return;
+      if (!(await allConditionsMatch(compiledPolicy.conditions, baseScope, decisions))) return;
       const budget = new Budget(decisions);
-      const scope = { ...baseScope, variables: new PolicyVariables(program.variables, baseScope, budget) };
-      for (const [index, each] of program.validations.entries()) {
+      const scope = { ...baseScope, variables: new PolicyVariables(compiledPolicy.variables, baseScope, budget) };
+      for (const [index, each] of compiledPolicy.validations.entries()) {
         const result = await budget.evaluate(each.expression, scope);
         if ("error" in result) {
-          if (!failsOpen) this.#applyValidationActions(call, { message: result.error, index });
+          if (!failsOpen) this.#applyValidationActions(invocation, { message: result.error, index });
         } else if (result.value !== true) {
           const message = (await evaluateMessage(each.message, scope, budget)) || defaultMessage(each.validation);
-          this.#applyValidationActions(call, { message, reason: each.validation.reason, index });
+          this.#applyValidationActions(invocation, { message, reason: each.validation.reason, index });
         }
       }
-      await this.#annotate(call, program, baseScope);
+      await this.#annotate(invocation, compiledPolicy, baseScope);
     } catch (error) {
       // If a match condition fails to evaluate or the cost budget runs out, report a single failure for the whole
       // policy.
       if (error instanceof StatusError) throw error;
       if (!(error instanceof Error)) throw error;
-      if (!failsOpen) this.#applyValidationActions(call, { message: error.message, index: 0 });
+      if (!failsOpen) this.#applyValidationActions(invocation, { message: error.message, index: 0 });
     }
   }
 
   /** Applies the binding's validationActions: Deny, Warn and Audit. */
-  #applyValidationActions(call: Call, failure: Failure): void {
-    const { policy, binding } = call;
+  #applyValidationActions(invocation: PolicyInvocation, failure: Failure): void {
+    const { policy, binding } = invocation;
     const { message, index } = failure;
     const validationActions = binding?.spec.validationActions ?? [];
-    if (validationActions.includes("Deny")) this.#deny(call, failure);
+    if (validationActions.includes("Deny")) this.#deny(invocation, failure);
     if (validationActions.includes("Warn"))
       this.#request.warnings.push(
         `Validation failed for ValidatingAdmissionPolicy '${policy.name}' with binding '${binding?.name}': ${message}`,
@@ -119,7 +120,7 @@ class Enforcement {
       });
   }
 
-  #deny({ policy, binding }: Call, { message, reason = "Invalid" }: Failure): void {
+  #deny({ policy, binding }: PolicyInvocation, { message, reason = "Invalid" }: Failure): void {
     const bindingClause = binding === undefined ? "" : ` with binding '${binding.name}'`;
     this.#denials.push({
       text: `ValidatingAdmissionPolicy '${policy.name}'${bindingClause} denied request: ${message}`,
@@ -128,20 +129,21 @@ class Enforcement {
   }
 
   async #annotate(
-    call: Call,
+    invocation: PolicyInvocation,
     { annotations, variables }: CompiledValidatingPolicy,
     requestScope: Record<string, Value | undefined>,
   ) {
-    if (annotations.length === 0 || this.#values === undefined) return;
-    const budget = new Budget(this.#values.decisions);
+    if (annotations.length === 0 || this.#requestValues === undefined) return;
+    const budget = new Budget(this.#requestValues.decisions);
     const scope = { ...requestScope, variables: new PolicyVariables(variables, requestScope, budget) };
     for (const { annotation, value } of annotations) {
       const result = await budget.evaluate(value, scope);
       if ("error" in result) {
         // As in Kubernetes, this error denies the request regardless of the binding's actions.
-        if (call.policy.spec.failurePolicy !== "Ignore") this.#deny(call, { message: result.error, index: 0 });
+        if (invocation.policy.spec.failurePolicy !== "Ignore")
+          this.#deny(invocation, { message: result.error, index: 0 });
       } else if (typeof result.value === "string" && result.value.trim() !== "") {
-        const key = `${call.policy.name}/${annotation.key}`;
+        const key = `${invocation.policy.name}/${annotation.key}`;
         const values = this.#annotations.get(key) ?? new Set();
         this.#annotations.set(key, values.add(result.value.trim().slice(0, maxAnnotationLength)));
       }

@@ -79,16 +79,21 @@ const namespaceType = objectOf("kubernetes.Namespace", {
 
 export interface EnvironmentOptions {
   /** Whether to declare the `params` variable. */
-  readonly params: boolean;
+  readonly hasParams: boolean;
   /** The type of the policy's `variables`. */
   readonly variables?: ObjectType;
   /** Whether to enable Object{...} and JSONPatch{...}. */
-  readonly patches?: boolean;
+  readonly allowsPatchTypes?: boolean;
   /** The concrete types of `object` and `params`. If given, field accesses are type-checked. */
   readonly types?: { readonly object: Type; readonly params: Type };
 }
 
-export function admissionEnvironment({ params, variables, patches, types }: EnvironmentOptions): Environment {
+export function admissionEnvironment({
+  hasParams,
+  variables,
+  allowsPatchTypes,
+  types,
+}: EnvironmentOptions): Environment {
   const declarations: [string, Type][] = [
     ["object", types?.object ?? dyn],
     ["oldObject", types?.object ?? dyn],
@@ -97,11 +102,11 @@ export function admissionEnvironment({ params, variables, patches, types }: Envi
     ["authorizer", parseType("kubernetes.authorization.Authorizer")],
     ["authorizer.requestResource", parseType("kubernetes.authorization.ResourceCheck")],
   ];
-  if (params) declarations.push(["params", types?.params ?? dyn]);
+  if (hasParams) declarations.push(["params", types?.params ?? dyn]);
   if (variables) declarations.push(["variables", variables]);
   return new Environment({
     variables: new Map(declarations),
-    ...(patches ? { libraries: [patchLibrary], struct: patchStruct } : {}),
+    ...(allowsPatchTypes ? { libraries: [patchLibrary], struct: patchStruct } : {}),
   });
 }
 
@@ -109,7 +114,7 @@ export function admissionEnvironment({ params, variables, patches, types }: Envi
 export interface Expression {
   readonly source: string;
   readonly program: Program | undefined;
-  readonly problem: string;
+  readonly compileError: string;
 }
 
 /**
@@ -123,13 +128,13 @@ export function compileExpression(
 ): Expression {
   const compiled: Compiled = environment.compile(source);
   if ("problems" in compiled)
-    return { source, program: undefined, problem: `compilation failed: ${compiled.problems}` };
+    return { source, program: undefined, compileError: `compilation failed: ${compiled.problems}` };
   const actualType = typeText(compiled.program.type);
   if (allowedTypes.length === 0 || allowedTypes.includes(actualType))
-    return { source, program: compiled.program, problem: "" };
+    return { source, program: compiled.program, compileError: "" };
   const expected =
     allowedTypes.length === 1 ? allowedTypes[0] : `one of [${allowedTypes.join(" ")}]`.replace("null", "null_type");
-  return { source, program: undefined, problem: `must evaluate to ${expected} but got ${actualType}` };
+  return { source, program: undefined, compileError: `must evaluate to ${expected} but got ${actualType}` };
 }
 
 /** The values that all expressions share for one request. */
@@ -218,8 +223,8 @@ export class Budget {
   }
 
   /** Evaluates an expression and charges its cost. Throws BudgetExceeded if the budget runs out. */
-  async evaluate({ source, program, problem }: Expression, variables: Variables): Promise<Result> {
-    if (program === undefined) return { error: `compilation error: ${problem}` };
+  async evaluate({ source, program, compileError }: Expression, variables: Variables): Promise<Result> {
+    if (program === undefined) return { error: `compilation error: ${compileError}` };
     const outcome = await program.runAsync(variables, { decisions: this.#decisions });
     this.spend(outcome.cost);
     return "error" in outcome ? { error: `expression '${source}' resulted in error: ${outcome.error}` } : outcome;

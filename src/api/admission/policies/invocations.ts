@@ -10,7 +10,7 @@ import type { ObjectStorage } from "../../registry/storage/object_storage.ts";
 import { convertObjects } from "../../registry/versions.ts";
 import type { AdmissionRequest } from "../admission.ts";
 import { matchesResources } from "../matching.ts";
-import type { BoundPolicy, Named } from "./policy_source.ts";
+import type { BoundPolicy, NamedSpec } from "./policy_source.ts";
 
 export interface PolicyOptions {
   readonly storage: ObjectStorage;
@@ -20,14 +20,14 @@ export interface PolicyOptions {
 
 /** One evaluation of a matching policy, with one binding and one parameter object. */
 export interface Invocation<Policy, Binding> {
-  readonly policy: Named<Policy>;
+  readonly policy: NamedSpec<Policy>;
   /** The version of the resource that the policy matches. */
   readonly matchedKind: AnyKind;
   /** Absent if the policy itself is misconfigured. */
-  readonly binding?: Named<Binding>;
+  readonly binding?: NamedSpec<Binding>;
   readonly params?: StoredObject | undefined;
   /** A configuration error that prevents the evaluation. */
-  readonly problem?: string;
+  readonly configurationError?: string;
 }
 
 /** Yields the invocations sorted by policy name, then by binding name. */
@@ -42,15 +42,15 @@ export async function* invocationsFor<Policy extends PolicySpec, Binding extends
     const { paramKind } = policy.spec;
     const kind = paramKind && options.kinds.byKind(paramKind.apiVersion ?? "", paramKind.kind ?? "");
     if (paramKind !== undefined && kind === undefined) {
-      const problem = `failed to configure policy: failed to find resource referenced by paramKind: '${kindText(paramKind)}'`;
-      yield { policy, matchedKind, problem };
+      const configurationError = `failed to configure policy: failed to find resource referenced by paramKind: '${kindText(paramKind)}'`;
+      yield { policy, matchedKind, configurationError };
       continue;
     }
     for (const binding of bindings) {
       if ((await matchesResources(binding.spec.matchResources, request, options)) === undefined) continue;
       const paramsOrError = await paramsOf(kind, binding.spec.paramRef, request.namespace, options.storage);
       if (typeof paramsOrError === "string")
-        yield { policy, matchedKind, binding, problem: `failed to configure binding: ${paramsOrError}` };
+        yield { policy, matchedKind, binding, configurationError: `failed to configure binding: ${paramsOrError}` };
       else for (const params of paramsOrError) yield { policy, matchedKind, binding, params };
     }
   }

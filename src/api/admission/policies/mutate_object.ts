@@ -24,38 +24,38 @@ import { PolicyVariables } from "./policy_variables.ts";
 /** Applies MutatingAdmissionPolicies. This module is loaded lazily, once a policy has a binding. */
 
 /** A policy together with its bindings. */
-export type MutatingHook = BoundPolicy<MutatingAdmissionPolicySpec, MutatingAdmissionPolicyBindingSpec>;
-type Call = Invocation<MutatingAdmissionPolicySpec, MutatingAdmissionPolicyBindingSpec>;
+export type BoundMutatingPolicy = BoundPolicy<MutatingAdmissionPolicySpec, MutatingAdmissionPolicyBindingSpec>;
+type PolicyInvocation = Invocation<MutatingAdmissionPolicySpec, MutatingAdmissionPolicyBindingSpec>;
 
 /** Caches compiled policies by spec object. Each revision of a policy has a different spec object. */
 const compiledPolicies = new WeakMap<MutatingAdmissionPolicySpec, CompiledMutatingPolicy>();
 
 /**
  * Applies the policies in order, so that each policy sees the changes of the previous ones. Throws StatusError if a
- * policy fails and its failurePolicy is not Ignore. `rounds` tracks which policies must run again if admission makes a
+ * policy fails and its failurePolicy is not Ignore. `reinvocation` tracks which policies must run again if admission makes a
  * second pass.
  */
 export async function mutateObject(
-  hooks: readonly MutatingHook[],
+  boundPolicies: readonly BoundMutatingPolicy[],
   request: AdmissionRequest,
   options: PolicyOptions,
-  rounds: ReinvocationState<string>,
+  reinvocation: ReinvocationState<string>,
 ): Promise<void> {
-  const round = rounds.begin(request);
+  const round = reinvocation.begin(request);
   const problems: string[] = [];
   let values: RequestValues | undefined;
-  for await (const call of invocationsFor(hooks, request, options)) {
-    const { policy, matchedKind, binding, params } = call;
+  for await (const invocation of invocationsFor(boundPolicies, request, options)) {
+    const { policy, matchedKind, binding, params } = invocation;
     const invocationKey = JSON.stringify([
       policy.name,
       binding?.name,
       params?.metadata.namespace,
       params?.metadata.name,
     ]);
-    if (!round.isDue(invocationKey)) continue;
+    if (!round.shouldRun(invocationKey)) continue;
     values = await valuesFor(request, matchedKind, values, options);
     const earlierProblemCount = problems.length;
-    const changed = await applyPolicy(call, request, values, (text) => problems.push(text));
+    const changed = await applyPolicy(invocation, request, values, (text) => problems.push(text));
     // Discard this policy's errors.
     if (policy.spec.failurePolicy === "Ignore") problems.length = earlierProblemCount;
     round.recordCall(invocationKey, changed, policy.spec.reinvocationPolicy);
@@ -73,7 +73,7 @@ export async function mutateObject(
 
 /** Resolves to true if the policy changed the object. */
 async function applyPolicy(
-  { policy, binding, params, problem }: Call,
+  { policy, binding, params, configurationError }: PolicyInvocation,
   request: AdmissionRequest,
   values: RequestValues,
   fail: (text: string) => void,
@@ -84,20 +84,21 @@ async function applyPolicy(
         ? `policy ${JSON.stringify(policy.name)} denied request: ${why}`
         : `policy '${policy.name}' with binding '${binding.name}' denied request: ${why}`,
     );
-  if (problem !== undefined) {
-    deny(problem);
+  if (configurationError !== undefined) {
+    deny(configurationError);
     return false;
   }
-  const program = compiledPolicies.get(policy.spec) ?? compileMutatingPolicy(policy.spec);
-  compiledPolicies.set(policy.spec, program);
+  const compiledPolicy = compiledPolicies.get(policy.spec) ?? compileMutatingPolicy(policy.spec);
+  compiledPolicies.set(policy.spec, compiledPolicy);
   let changed = false;
   try {
-    if (!(await allConditionsMatch(program.conditions, values.variables(params), values.decisions))) return false;
-    for (const { patchType, expression } of program.mutations) {
+    if (!(await allConditionsMatch(compiledPolicy.conditions, values.variables(params), values.decisions)))
+      return false;
+    for (const { patchType, expression } of compiledPolicy.mutations) {
       if (values.request.object === undefined) break;
       const budget = new Budget(values.decisions);
       const baseScope = values.variables(params);
-      const scope = { ...baseScope, variables: new PolicyVariables(program.variables, baseScope, budget) };
+      const scope = { ...baseScope, variables: new PolicyVariables(compiledPolicy.variables, baseScope, budget) };
       const result = await budget.evaluate(expression, scope);
       if ("error" in result) deny(result.error);
       else if (await replaceConverted(request, values.request, applyPatch(values.request, patchType, result.value)))

@@ -6,15 +6,15 @@ import type { ObjectStorage } from "../../registry/storage/object_storage.ts";
 import type { WatchHub } from "../../registry/watch/hub.ts";
 import { WatchedObjects } from "../../registry/watch/watched_objects.ts";
 
-export interface Named<Spec> {
+export interface NamedSpec<Spec> {
   readonly name: string;
   readonly spec: Spec;
 }
 
 /** A policy and its bindings. */
 export interface BoundPolicy<Policy, Binding> {
-  readonly policy: Named<Policy>;
-  readonly bindings: readonly Named<Binding>[];
+  readonly policy: NamedSpec<Policy>;
+  readonly bindings: readonly NamedSpec<Binding>[];
 }
 
 type KindWith<Spec> = Kind<KubeObject & { spec?: Spec | undefined }>;
@@ -24,30 +24,30 @@ type KindWith<Spec> = Kind<KubeObject & { spec?: Spec | undefined }>;
  * policy are ignored.
  */
 export class PolicySource<Policy extends PolicySpec, Binding extends BindingSpec> {
-  readonly #policies: Specs<Policy>;
-  readonly #bindings: Specs<Binding>;
+  readonly #policies: SpecCache<Policy>;
+  readonly #bindings: SpecCache<Binding>;
   #boundPolicies: readonly BoundPolicy<Policy, Binding>[] = [];
-  #version = "";
+  #cachedVersion = "";
 
   constructor(storage: ObjectStorage, hub: WatchHub, policies: KindWith<Policy>, bindings: KindWith<Binding>) {
-    this.#policies = new Specs(new WatchedObjects(storage, hub, policies), policies);
-    this.#bindings = new Specs(new WatchedObjects(storage, hub, bindings), bindings);
+    this.#policies = new SpecCache(new WatchedObjects(storage, hub, policies), policies);
+    this.#bindings = new SpecCache(new WatchedObjects(storage, hub, bindings), bindings);
   }
 
   /** Returns a promise that resolves once the policies and bindings are loaded, or undefined if they already are. */
-  ready(): Promise<unknown> | undefined {
-    const waiting = [this.#policies.objects.ready(), this.#bindings.objects.ready()];
+  ensureLoaded(): Promise<unknown> | undefined {
+    const waiting = [this.#policies.objects.ensureLoaded(), this.#bindings.objects.ensureLoaded()];
     return waiting.every((each) => each === undefined) ? undefined : Promise.all(waiting);
   }
 
   /**
    * Returns each policy with its bindings, sorted by name. The result is cached until a policy or binding changes. Call
-   * `ready` first.
+   * `ensureLoaded` first.
    */
   boundPolicies(): readonly BoundPolicy<Policy, Binding>[] {
     const version = `${this.#policies.objects.version} ${this.#bindings.objects.version}`;
-    if (version === this.#version) return this.#boundPolicies;
-    this.#version = version;
+    if (version === this.#cachedVersion) return this.#boundPolicies;
+    this.#cachedVersion = version;
     const bindings = this.#bindings.all();
     this.#boundPolicies = this.#policies
       .all()
@@ -58,10 +58,10 @@ export class PolicySource<Policy extends PolicySpec, Binding extends BindingSpec
 }
 
 /** Parses each revision of an object once, so that its spec can be the cache key for compiled expressions. */
-class Specs<Spec extends object> {
+class SpecCache<Spec extends object> {
   readonly objects: WatchedObjects;
   readonly #kind: KindWith<Spec>;
-  readonly #parsedSpecs = new WeakMap<StoredObject, Named<Spec>>();
+  readonly #parsedSpecs = new WeakMap<StoredObject, NamedSpec<Spec>>();
 
   constructor(objects: WatchedObjects, kind: KindWith<Spec>) {
     this.objects = objects;
@@ -69,12 +69,12 @@ class Specs<Spec extends object> {
   }
 
   /** All specs, sorted by name. */
-  all(): Named<Spec>[] {
-    const objects = [...this.objects.in()].sort(([a], [b]) => (a < b ? -1 : 1));
+  all(): NamedSpec<Spec>[] {
+    const objects = [...this.objects.byName()].sort(([a], [b]) => (a < b ? -1 : 1));
     return objects.flatMap(([, object]) => this.#parse(object) ?? []);
   }
 
-  #parse(object: StoredObject): Named<Spec> | undefined {
+  #parse(object: StoredObject): NamedSpec<Spec> | undefined {
     const cached = this.#parsedSpecs.get(object);
     if (cached !== undefined) return cached;
     const { spec } = checkObject(this.#kind, object).object;

@@ -77,10 +77,10 @@ export class PolicyVariables extends MapValue {
     return value;
   }
 
-  #evaluate(name: string, { program, problem }: Expression): Value {
+  #evaluate(name: string, { program, compileError }: Expression): Value {
     const variableError = (phase: string, reason: string) =>
       new CelError(`composited variable ${JSON.stringify(name)} fails to ${phase}: ${reason}`);
-    if (program === undefined) return variableError("compile", problem);
+    if (program === undefined) return variableError("compile", compileError);
     if (this.#depth >= maxDepth)
       return variableError("evaluate", `variable references are nested more than ${maxDepth} levels deep`);
     this.#depth++;

@@ -29,9 +29,9 @@ type ExpressionWithPath = readonly [path: string, expression: Expression | undef
 
 function problemsOf(expressions: readonly ExpressionWithPath[]): FieldError[] {
   return expressions.flatMap(([path, expression]) =>
-    expression === undefined || expression.problem === "" || expression.source.trim() === ""
+    expression === undefined || expression.compileError === "" || expression.source.trim() === ""
       ? []
-      : [invalidValue(path, expression.source, expression.problem)],
+      : [invalidValue(path, expression.source, expression.compileError)],
   );
 }
 
@@ -97,7 +97,7 @@ export function typeWarnings(
     const compiled = compileValidatingPolicy(spec, { object: messageType(matchedKind.schema), params });
     for (const [path, expression] of validationsWithPaths(compiled)) {
       // The result type was already checked, so report only compilation errors.
-      const errors = /^compilation failed: ([\s\S]*)$/.exec(expression?.problem ?? "")?.[1];
+      const errors = /^compilation failed: ([\s\S]*)$/.exec(expression?.compileError ?? "")?.[1];
       if (errors !== undefined)
         warningsByPath.set(path, [...(warningsByPath.get(path) ?? []), `${kindText(matchedKind)}: ${errors}\n`]);
     }

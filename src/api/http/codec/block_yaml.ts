@@ -56,10 +56,10 @@ class BlockReader {
   readonly #limits: Limits;
   readonly duplicates: { key: string; offset: number }[] = [];
   /**
-   * The offset of the next character. After `#enterLine`, that character is never a space, a comment or a line break.
+   * The offset of the next character. After `#skipToNextToken`, that character is never a space, a comment or a line break.
    */
-  #at = 0;
-  /** The column of `#at`, or -1 at the end of the text. */
+  #offset = 0;
+  /** The column of `#offset`, or -1 at the end of the text. */
   #column = 0;
   #collectionCount = 0;
 
@@ -70,28 +70,28 @@ class BlockReader {
   }
 
   document(): unknown {
-    this.#enterLine();
-    if (this.#column === 0 && /---\n/y.test(this.#text.slice(this.#at, this.#at + 4))) {
-      this.#at += 4;
-      this.#enterLine();
+    this.#skipToNextToken();
+    if (this.#column === 0 && /---\n/y.test(this.#text.slice(this.#offset, this.#offset + 4))) {
+      this.#offset += 4;
+      this.#skipToNextToken();
     }
     if (this.#column !== 0) throw new UnsupportedYaml();
-    const value = this.#isItem() ? this.#parseList(0, 0) : this.#isKey() ? this.#parseMap(0, 0) : undefined;
-    if (value === undefined || this.#at < this.#text.length) throw new UnsupportedYaml();
+    const value = this.#isAtListItem() ? this.#parseList(0, 0) : this.#isAtKey() ? this.#parseMap(0, 0) : undefined;
+    if (value === undefined || this.#offset < this.#text.length) throw new UnsupportedYaml();
     return value;
   }
 
   /** Advances from the start of a line to the next token, skipping empty lines and comments. */
-  #enterLine(): void {
+  #skipToNextToken(): void {
     const text = this.#text;
-    for (let at = this.#at, start = at; ; ) {
+    for (let at = this.#offset, start = at; ; ) {
       const code = text.charCodeAt(at);
       if (code === space) at++;
       else if (code === lineEnd) start = ++at;
       else if (code === hash) start = at = this.#endOfLine(at) + 1;
       else if (code === tab) throw new UnsupportedYaml();
       else {
-        this.#at = at;
+        this.#offset = at;
         this.#column = at >= text.length ? -1 : at - start;
         return;
       }
@@ -99,7 +99,7 @@ class BlockReader {
   }
 
   /** Skips the rest of the line after a value, which may contain only a comment. */
-  #leaveLine(from: number): void {
+  #skipRestOfLine(from: number): void {
     const at = this.#skipSpaces(from);
     const code = this.#text.charCodeAt(at);
     if (at < this.#text.length && code !== lineEnd && !(code === hash && at > from)) throw new UnsupportedYaml();
@@ -107,8 +107,8 @@ class BlockReader {
   }
 
   #nextLine(from: number): void {
-    this.#at = this.#endOfLine(from) + 1;
-    this.#enterLine();
+    this.#offset = this.#endOfLine(from) + 1;
+    this.#skipToNextToken();
   }
 
   #endOfLine(from: number): number {
@@ -128,21 +128,23 @@ class BlockReader {
     return code === space || code === lineEnd || at >= this.#text.length;
   }
 
-  #isItem(): boolean {
-    return this.#text.charCodeAt(this.#at) === dash && this.#isSeparatorAt(this.#at + 1);
+  #isAtListItem(): boolean {
+    return this.#text.charCodeAt(this.#offset) === dash && this.#isSeparatorAt(this.#offset + 1);
   }
 
-  #isKey(): boolean {
+  #isAtKey(): boolean {
     return this.#endOfKey() !== undefined;
   }
 
   /** The offset of the colon, if a key starts at the current position. */
   #endOfKey(): number | undefined {
-    const quote = this.#text[this.#at];
+    const quote = this.#text[this.#offset];
     const end =
-      quote === '"' || quote === "'" ? this.#skipSpaces(this.#endOfQuoted(this.#at)) : this.#endOfPlain(this.#at);
+      quote === '"' || quote === "'"
+        ? this.#skipSpaces(this.#endOfQuoted(this.#offset))
+        : this.#endOfPlain(this.#offset);
     if (this.#text.charCodeAt(end) !== colon || !this.#isSeparatorAt(end + 1)) return undefined;
-    if (end - this.#at > maxKeyLength) throw new UnsupportedYaml();
+    if (end - this.#offset > maxKeyLength) throw new UnsupportedYaml();
     return end;
   }
 
@@ -156,7 +158,7 @@ class BlockReader {
     while (this.#column === column) {
       const end = this.#endOfKey();
       if (end === undefined) throw new UnsupportedYaml();
-      const key = this.#parseKey(this.#at, end);
+      const key = this.#parseKey(this.#offset, end);
       const isDuplicate = Object.hasOwn(map, key);
       const at = this.#skipSpaces(end + 1);
       map[key] = this.#parseMapValue(at, column, depth, isDuplicate ? key : undefined);
@@ -186,35 +188,35 @@ class BlockReader {
     }
     this.#nextLine(at);
     // A list may have the same indentation as its key.
-    const hasNestedValue = this.#column > column || (this.#column === column && this.#isItem());
-    recordDuplicate(hasNestedValue ? this.#at : at - 1);
+    const hasNestedValue = this.#column > column || (this.#column === column && this.#isAtListItem());
+    recordDuplicate(hasNestedValue ? this.#offset : at - 1);
     if (!hasNestedValue) return null;
     return this.#parseNode(column, depth);
   }
 
   /**
-   * Parses the node at `#at`. `parentColumn` is the parent node's column. The node must be indented further, unless it
+   * Parses the node at `#offset`. `parentColumn` is the parent node's column. The node must be indented further, unless it
    * is a list.
    */
   #parseNode(parentColumn: number, depth: number): unknown {
-    if (this.#isItem()) return this.#parseList(this.#column, depth + 1);
-    const start = this.#text[this.#at] ?? "";
-    if (!"[{|>&*!".includes(start) && this.#isKey()) return this.#parseMap(this.#column, depth + 1);
-    return this.#parseScalar(this.#at, parentColumn, depth);
+    if (this.#isAtListItem()) return this.#parseList(this.#column, depth + 1);
+    const start = this.#text[this.#offset] ?? "";
+    if (!"[{|>&*!".includes(start) && this.#isAtKey()) return this.#parseMap(this.#column, depth + 1);
+    return this.#parseScalar(this.#offset, parentColumn, depth);
   }
 
   #parseList(column: number, depth: number): unknown {
     this.#countCollection(depth);
     const list: unknown[] = [];
-    while (this.#column === column && this.#isItem()) {
-      const at = this.#skipSpaces(this.#at + 1);
+    while (this.#column === column && this.#isAtListItem()) {
+      const at = this.#skipSpaces(this.#offset + 1);
       const code = this.#text.charCodeAt(at);
       if (at >= this.#text.length || code === lineEnd || code === hash) {
         this.#nextLine(at);
         list.push(this.#column > column ? this.#parseNode(column, depth) : null);
       } else {
-        this.#column += at - this.#at;
-        this.#at = at;
+        this.#column += at - this.#offset;
+        this.#offset = at;
         list.push(this.#parseNode(column, depth));
       }
     }
@@ -229,13 +231,13 @@ class BlockReader {
     if (first === '"' || first === "'") {
       const end = this.#endOfQuoted(start, parentColumn);
       const value = this.#parseQuoted(start, end);
-      this.#leaveLine(end);
+      this.#skipRestOfLine(end);
       return value;
     }
     if (first === "[" || first === "{") {
-      this.#at = start;
+      this.#offset = start;
       const value = this.#parseFlow(depth + 1);
-      this.#leaveLine(this.#at);
+      this.#skipRestOfLine(this.#offset);
       return value;
     }
     return this.#parsePlain(start, parentColumn);
@@ -249,15 +251,16 @@ class BlockReader {
       if (this.#text.charCodeAt(end) === colon) throw new UnsupportedYaml();
       const next = this.#endOfLine(end) + 1;
       const hasComment = end < next - 1;
-      this.#at = next;
-      this.#enterLine();
+      this.#offset = next;
+      this.#skipToNextToken();
       if (this.#column <= parentColumn) break;
       // A plain scalar cannot continue after a comment.
-      const between = this.#text.slice(next, this.#at);
+      const between = this.#text.slice(next, this.#offset);
       if (hasComment || between.includes("#")) throw new UnsupportedYaml();
       const emptyLines = between.split("\n").length - 1;
-      end = this.#endOfPlain(this.#at, false);
-      value += (emptyLines === 0 ? " " : "\n".repeat(emptyLines)) + trimTrailingSpaces(this.#text.slice(this.#at, end));
+      end = this.#endOfPlain(this.#offset, false);
+      value +=
+        (emptyLines === 0 ? " " : "\n".repeat(emptyLines)) + trimTrailingSpaces(this.#text.slice(this.#offset, end));
       lines++;
     }
     return lines === 1 ? this.#resolve(value) : value;
@@ -338,8 +341,8 @@ class BlockReader {
       }
       at = end + 1;
     }
-    this.#at = at;
-    this.#enterLine();
+    this.#offset = at;
+    this.#skipToNextToken();
     if (lines.every((line) => line === "") || (chomp === "+" && at > text.length)) throw new UnsupportedYaml();
     let last = lines.length;
     while (lines[last - 1] === "") last--;
@@ -351,25 +354,25 @@ class BlockReader {
   /** Parses a value in flow style, on one line. */
   #parseFlow(depth: number): unknown {
     const text = this.#text;
-    const first = text[this.#at];
+    const first = text[this.#offset];
     if (first === '"' || first === "'") {
-      const start = this.#at;
-      this.#at = this.#endOfQuoted(start);
-      return this.#parseQuoted(start, this.#at);
+      const start = this.#offset;
+      this.#offset = this.#endOfQuoted(start);
+      return this.#parseQuoted(start, this.#offset);
     }
     if (first !== "[" && first !== "{") {
-      plainInFlow.lastIndex = this.#at;
+      plainInFlow.lastIndex = this.#offset;
       const token = plainInFlow.exec(text)?.[0];
       if (token === undefined) throw new UnsupportedYaml();
-      this.#at += token.length;
+      this.#offset += token.length;
       return this.#resolve(token);
     }
     this.#countCollection(depth);
     const list: unknown[] = [];
     const map: Record<string, unknown> = {};
     const close = first === "[" ? "]" : "}";
-    this.#at = this.#skipSpaces(this.#at + 1);
-    while (text[this.#at] !== close) {
+    this.#offset = this.#skipSpaces(this.#offset + 1);
+    while (text[this.#offset] !== close) {
       if (first === "[") list.push(this.#parseFlow(depth + 1));
       else {
         const key = this.#parseFlowKey();
@@ -377,23 +380,23 @@ class BlockReader {
         map[key] = this.#parseFlow(depth + 1);
         list.push(key);
       }
-      this.#at = this.#skipSpaces(this.#at);
-      if (text[this.#at] === close) break;
-      if (text[this.#at] !== ",") throw new UnsupportedYaml();
-      this.#at = this.#skipSpaces(this.#at + 1);
+      this.#offset = this.#skipSpaces(this.#offset);
+      if (text[this.#offset] === close) break;
+      if (text[this.#offset] !== ",") throw new UnsupportedYaml();
+      this.#offset = this.#skipSpaces(this.#offset + 1);
     }
-    this.#at++;
+    this.#offset++;
     return first === "[" ? list : map;
   }
 
   #parseFlowKey(): string {
-    const isQuoted = /["']/.test(this.#text[this.#at] ?? "");
-    if (/[[{]/.test(this.#text[this.#at] ?? "")) throw new UnsupportedYaml();
+    const isQuoted = /["']/.test(this.#text[this.#offset] ?? "");
+    if (/[[{]/.test(this.#text[this.#offset] ?? "")) throw new UnsupportedYaml();
     const key = this.#parseFlow(0);
-    const at = this.#at;
+    const at = this.#offset;
     if (typeof key !== "string" || this.#text.charCodeAt(at) !== colon) throw new UnsupportedYaml();
     if (!isQuoted && this.#text.charCodeAt(at + 1) !== space) throw new UnsupportedYaml();
-    this.#at = this.#skipSpaces(at + 1);
+    this.#offset = this.#skipSpaces(at + 1);
     return checkedKey(key);
   }
 }

@@ -52,7 +52,7 @@ export class OpenApiRoutes {
   index(): Response {
     const paths: Record<string, { serverRelativeURL: string }> = {};
     for (const groupVersion of this.#groupVersions()) {
-      const hash = this.#knownHash(groupVersion) ?? this.#computeHash(groupVersion).hash;
+      const hash = this.#cachedHash(groupVersion) ?? this.#computeHash(groupVersion).hash;
       paths[groupVersion.path] = { serverRelativeURL: `/openapi/v3/${groupVersion.path}?hash=${hash}` };
     }
     return jsonResponse(200, { paths });
@@ -63,9 +63,9 @@ export class OpenApiRoutes {
     const groupVersion = this.#groupVersions().find((one) => one.path === path);
     if (!groupVersion) return pathNotFound();
     const requestedHash = new URL(request.url).searchParams.get("hash");
-    const knownHash = this.#knownHash(groupVersion);
-    if (knownHash !== undefined && matchesEtag(request, knownHash)) return notModified(knownHash);
-    const hash = knownHash ?? this.#computeHash(groupVersion).hash;
+    const cachedHash = this.#cachedHash(groupVersion);
+    if (cachedHash !== undefined && matchesEtag(request, cachedHash)) return notModified(cachedHash);
+    const hash = cachedHash ?? this.#computeHash(groupVersion).hash;
     const { group, version, kinds } = groupVersion;
     const documentWithDescriptions = openApiDocument(
       this.#kinds,
@@ -94,8 +94,8 @@ export class OpenApiRoutes {
    */
   async v2(request: Request, extensionDefinitions: readonly AggregatedDefinitions[] = []): Promise<Response> {
     const encoding = negotiateV2Encoding(request.headers.get("accept"));
-    const known = extensionDefinitions.length === 0 ? this.#v2.knownHash(encoding) : undefined;
-    if (known !== undefined && matchesEtag(request, known)) return notModified(known);
+    const cached = extensionDefinitions.length === 0 ? this.#v2.cachedHash(encoding) : undefined;
+    if (cached !== undefined && matchesEtag(request, cached)) return notModified(cached);
     const { bytes, hash } = await this.#v2.document(encoding, extensionDefinitions);
     if (matchesEtag(request, hash)) return notModified(hash);
     const headers = { etag: `"${hash}"`, vary: "Accept" };
@@ -121,10 +121,10 @@ export class OpenApiRoutes {
     return { hash };
   }
 
-  #knownHash({ path, kinds }: GroupVersion): string | undefined {
-    const known = this.#hashes.get(path);
-    const same = known?.kinds.length === kinds.length && kinds.every((kind, index) => kind === known.kinds[index]);
-    return same ? known?.hash : undefined;
+  #cachedHash({ path, kinds }: GroupVersion): string | undefined {
+    const cached = this.#hashes.get(path);
+    const same = cached?.kinds.length === kinds.length && kinds.every((kind, index) => kind === cached.kinds[index]);
+    return same ? cached?.hash : undefined;
   }
 }
 

@@ -21,24 +21,24 @@ export const commonFieldsDefinition = "io.k8s.api.core.v1.ConfigMap";
 /** How an OpenAPI version refers to definitions and describes scalars that have several types. */
 export interface OpenApiDialect {
   /** The prefix of a `$ref`. */
-  readonly references: string;
+  readonly referencePrefix: string;
   /** Whether a `$ref` with sibling keywords must be wrapped in allOf. OpenAPI v3 ignores the siblings of `$ref`. */
   readonly wrapsReferences: boolean;
   readonly quantity: JsonSchema;
   readonly intOrString: JsonSchema;
   readonly any: JsonSchema;
   /** The schema of a custom resource. */
-  custom(resource: CustomResource, objectFields: JsonSchema): JsonSchema;
+  customResourceSchema(resource: CustomResource, objectFields: JsonSchema): JsonSchema;
 }
 
 /** The dialect of OpenAPI v3. */
 export const openApiDialect: OpenApiDialect = {
-  references: "#/components/schemas/",
+  referencePrefix: "#/components/schemas/",
   wrapsReferences: true,
   quantity: { oneOf: [{ type: "string" }, { type: "number" }] },
   intOrString: { format: "int-or-string", oneOf: [{ type: "integer" }, { type: "string" }] },
   any: { type: "object" },
-  custom: (resource, objectFields) => resource.openApi(objectFields, 3),
+  customResourceSchema: (resource, objectFields) => resource.openApi(objectFields, 3),
 };
 
 /**
@@ -46,12 +46,12 @@ export const openApiDialect: OpenApiDialect = {
  * if the schema has no type.
  */
 export const swaggerDialect: OpenApiDialect = {
-  references: "#/definitions/",
+  referencePrefix: "#/definitions/",
   wrapsReferences: false,
   quantity: { type: "string" },
   intOrString: { type: "string", format: "int-or-string" },
   any: {},
-  custom: (resource, objectFields) => resource.openApi(objectFields, 2),
+  customResourceSchema: (resource, objectFields) => resource.openApi(objectFields, 2),
 };
 
 /** Scalars that have named definitions in Kubernetes' OpenAPI. */
@@ -167,7 +167,7 @@ export class SchemaCollection {
     if (custom === undefined) return this.add(schema, gvk);
     const name = definitionName(kind);
     this.#schemas[name] ??= {
-      ...this.#dialect.custom(custom, this.#objectFields()),
+      ...this.#dialect.customResourceSchema(custom, this.#objectFields()),
       "x-kubernetes-group-version-kind": gvk,
     };
     return this.#reference(name);
@@ -206,7 +206,7 @@ export class SchemaCollection {
   }
 
   #reference(name: string): JsonSchema {
-    return { $ref: `${this.#dialect.references}${name}` };
+    return { $ref: `${this.#dialect.referencePrefix}${name}` };
   }
 
   #descriptionOf(definition: string, field = ""): JsonSchema {
@@ -220,10 +220,10 @@ export class SchemaCollection {
   }
 
   #property(field: Field, description: string | undefined): JsonSchema {
-    const { patchMergeKey, patchStrategy, listType, listMapKeys, mapType, default: preset } = field.options;
+    const { patchMergeKey, patchStrategy, listType, listMapKeys, mapType, default: defaultValue } = field.options;
     return this.#withKeywords(this.#type(fieldType(field)), {
       ...(description === undefined ? {} : { description }),
-      ...(preset === undefined ? {} : { default: preset }),
+      ...(defaultValue === undefined ? {} : { default: defaultValue }),
       ...(listType ? { "x-kubernetes-list-type": listType } : {}),
       ...(listMapKeys ? { "x-kubernetes-list-map-keys": listMapKeys } : {}),
       ...(mapType ? { "x-kubernetes-map-type": mapType } : {}),

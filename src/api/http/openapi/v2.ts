@@ -24,13 +24,13 @@ export function definitionsOf(kinds: readonly AnyKind[], descriptions: Descripti
 }
 
 /**
- * Encodes the document as JSON or protobuf. `write` encodes one set of definitions, and `document` assembles the full
+ * Encodes the document as JSON or protobuf. `encodeDefinitions` encodes one set of definitions, and `assembleDocument` assembles the full
  * document from such encoded sets.
  */
 export interface DocumentEncoding {
   readonly contentType: string;
-  write(definitions: Definitions): Uint8Array;
-  document(productVersion: string, encodedDefinitions: readonly Uint8Array[]): Uint8Array<ArrayBuffer>;
+  encodeDefinitions(definitions: Definitions): Uint8Array;
+  assembleDocument(productVersion: string, encodedDefinitions: readonly Uint8Array[]): Uint8Array<ArrayBuffer>;
 }
 
 const encoder = new TextEncoder();
@@ -39,8 +39,8 @@ const title = "Kubernetes";
 
 export const jsonEncoding: DocumentEncoding = {
   contentType: "application/json",
-  write: (definitions) => encoder.encode(stringifyJson(definitions).slice(1, -1)),
-  document(version, encodedDefinitions) {
+  encodeDefinitions: (definitions) => encoder.encode(stringifyJson(definitions).slice(1, -1)),
+  assembleDocument(version, encodedDefinitions) {
     const head = JSON.stringify({ swagger, info: { title, version }, paths: {} }).slice(0, -1);
     const comma = encoder.encode(",");
     const parts = encodedDefinitions
@@ -56,8 +56,8 @@ export const jsonEncoding: DocumentEncoding = {
  */
 export const protobufEncoding: DocumentEncoding = {
   contentType: "application/com.github.proto-openapi.spec.v2.v1.0+protobuf",
-  write: namedSchemas,
-  document: (version, encodedDefinitions) =>
+  encodeDefinitions: namedSchemas,
+  assembleDocument: (version, encodedDefinitions) =>
     concatBytes([
       field(1, swagger),
       field(2, concatBytes([field(1, title), field(2, version)])),

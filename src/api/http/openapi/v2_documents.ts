@@ -25,7 +25,7 @@ export class OpenApiV2Documents {
   readonly #kinds: KindRegistry;
   readonly #clock: Clock;
   readonly #version: string;
-  readonly #builtIn = new Map<DocumentEncoding, Promise<EncodedBuiltInKinds>>();
+  readonly #builtInCache = new Map<DocumentEncoding, Promise<EncodedBuiltInKinds>>();
   #cacheExpiry: Timer | undefined;
   readonly #hashes = new Map<DocumentEncoding, string>();
   /** The generation of the kind registry for which `#hashes` is valid. */
@@ -38,7 +38,7 @@ export class OpenApiV2Documents {
   }
 
   /** The hash of the current document, or undefined if it has not been requested yet. */
-  knownHash(encoding: DocumentEncoding): string | undefined {
+  cachedHash(encoding: DocumentEncoding): string | undefined {
     if (this.#generation !== this.#kinds.generation) this.#hashes.clear();
     this.#generation = this.#kinds.generation;
     return this.#hashes.get(encoding);
@@ -59,20 +59,20 @@ export class OpenApiV2Documents {
       extensionDefinitions.length === 0
         ? {}
         : withUniqueNames(new Set([...names, ...Object.keys(custom)]), extensionDefinitions);
-    const encodedExtras = encoding.write({ ...custom, ...fromExtensions });
-    const hash = hashOf(encoding.document(`${this.#version} ${builtInHash}`, [encodedExtras]));
+    const encodedExtras = encoding.encodeDefinitions({ ...custom, ...fromExtensions });
+    const hash = hashOf(encoding.assembleDocument(`${this.#version} ${builtInHash}`, [encodedExtras]));
     if (generation === this.#generation && extensionDefinitions.length === 0) this.#hashes.set(encoding, hash);
-    return { bytes: encoding.document(this.#version, [encoded, encodedExtras]), hash };
+    return { bytes: encoding.assembleDocument(this.#version, [encoded, encodedExtras]), hash };
   }
 
   #cachedBuiltInKinds(encoding: DocumentEncoding): Promise<EncodedBuiltInKinds> {
     this.#cacheExpiry?.cancel();
-    this.#cacheExpiry = this.#clock.schedule(cacheTtlMs, () => this.#builtIn.clear());
-    const cached = this.#builtIn.get(encoding);
+    this.#cacheExpiry = this.#clock.schedule(cacheTtlMs, () => this.#builtInCache.clear());
+    const cached = this.#builtInCache.get(encoding);
     if (cached) return cached;
     const pending = this.#generate(encoding);
-    this.#builtIn.set(encoding, pending);
-    pending.catch(() => this.#builtIn.delete(encoding));
+    this.#builtInCache.set(encoding, pending);
+    pending.catch(() => this.#builtInCache.delete(encoding));
     return pending;
   }
 
@@ -80,7 +80,7 @@ export class OpenApiV2Documents {
     const all = await loadDescriptions();
     const builtIn = this.#kinds.kinds.filter((kind) => kind.custom === undefined);
     const definitions = definitionsOf(builtIn, all);
-    const encoded = encoding.write(definitions);
+    const encoded = encoding.encodeDefinitions(definitions);
     const descriptions = { [commonFieldsDefinition]: all[commonFieldsDefinition] };
     return { encoded, hash: hashOf(encoded), names: new Set(Object.keys(definitions)), descriptions };
   }

@@ -62,7 +62,7 @@ function content(types: readonly string[], schema: JsonSchema): JsonSchema {
 
 interface OperationOptions {
   readonly verb: string;
-  readonly kind: Pick<AnyKind, "group" | "version" | "kind" | "custom" | "deleteShowsObject">;
+  readonly kind: Pick<AnyKind, "group" | "version" | "kind" | "custom" | "returnsDeletedObject">;
   readonly schemas: SchemaCollection;
   readonly schema: JsonSchema;
 }
@@ -103,13 +103,13 @@ function operation({ verb, kind, schemas, schema }: OperationOptions): JsonSchem
       };
     case "delete":
     case "deletecollection": {
-      const showsObject = verb === "delete" && kind.deleteShowsObject;
+      const returnsObject = verb === "delete" && kind.returnsDeletedObject;
       return {
         ...base,
         parameters: verb === "delete" ? deleteParameters : [...deleteParameters, ...listParameters],
         requestBody: { content: content(["*/*"], schemas.add(DeleteOptions)) },
         responses: {
-          200: { description: "OK", content: content(bodyTypes, showsObject ? schema : schemas.add(Status)) },
+          200: { description: "OK", content: content(bodyTypes, returnsObject ? schema : schemas.add(Status)) },
         },
       };
     }

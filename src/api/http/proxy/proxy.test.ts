@@ -118,7 +118,7 @@ test.each([
 
 test("absolute redirects and links are rewritten to stay under the proxy path", async () => {
   const prefix = `${namespace}/pods/web/proxy`;
-  const context = { prefix, host: `${ip}:8080`, requestHost: "localhost:6443" };
+  const context = { prefix, upstreamHost: `${ip}:8080`, requestHost: "localhost:6443" };
   expect(rewriteLink("/a/?b=c#d", context)).toBe(`${prefix}/a/?b=c#d`);
   expect(rewriteLink(`http://${ip}:8080/a`, context)).toBe(`${prefix}/a`);
   expect(rewriteLink("https://localhost:6443/a", context)).toBe(`${prefix}/a`);

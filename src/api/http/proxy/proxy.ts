@@ -53,10 +53,10 @@ export async function serveProxy(
     options: { kind, path: rest },
   });
   const pathAndQuery = `${rest === "" ? "/" : rest}${url.search}`;
-  if ("kubeletOf" in target) return forwardToKubelet(options, target.kubeletOf, request, pathAndQuery);
+  if ("kubeletNodeName" in target) return forwardToKubelet(options, target.kubeletNodeName, request, pathAndQuery);
 
   const { origin } = target;
-  const context = { prefix, host: new URL(origin).host, requestHost: url.host };
+  const context = { prefix, upstreamHost: new URL(origin).host, requestHost: url.host };
   return reverseProxy(options.relay, request, {
     url: origin + pathAndQuery,
     // As in Kubernetes, pod certificates are not verified, because there is no known name or CA.

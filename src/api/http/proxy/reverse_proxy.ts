@@ -15,7 +15,7 @@ export interface UpstreamRequest {
   /**
    * The X-Remote-* identity headers for an upstream that trusts them. The client's own X-Remote-* headers are dropped.
    */
-  readonly identity?: Readonly<Record<string, readonly string[]>>;
+  readonly identityHeaders?: Readonly<Record<string, readonly string[]>>;
   /** Modifies the response, unless it is a protocol switch. */
   readonly rewrite?: (response: RelayedResponse) => RelayedResponse | Promise<RelayedResponse>;
 }
@@ -25,7 +25,7 @@ export interface UpstreamRequest {
  * upstream is unreachable.
  */
 export async function reverseProxy(
-  relays: HttpRelay,
+  relay: HttpRelay,
   request: Request,
   upstream: UpstreamRequest,
 ): Promise<Response | ProtocolSwitch> {
@@ -46,12 +46,12 @@ export async function reverseProxy(
   try {
     const { method, signal } = request;
     const body = isGetOrHead ? null : request.body;
-    const { url, tls, identity: identityHeaders } = upstream;
+    const { url, tls, identityHeaders } = upstream;
     const connectionOptions = {
       ...(tls === undefined ? {} : { tls }),
       ...(identityHeaders === undefined ? {} : { repeated: identityHeaders }),
     };
-    response = await relays.send({ url, method, headers, body, signal, ...connectionOptions });
+    response = await relay.send({ url, method, headers, body, signal, ...connectionOptions });
   } catch (error) {
     throw new StatusError(
       503,

@@ -9,7 +9,7 @@ export interface RewriteContext {
   /** The proxy path, such as "/api/v1/namespaces/default/pods/web/proxy". */
   readonly prefix: string;
   /** The upstream host, such as "10.42.0.7:8080". Links to it are rewritten. */
-  readonly host: string;
+  readonly upstreamHost: string;
   /** The host that the client used to reach this server. */
   readonly requestHost: string;
 }
@@ -40,9 +40,9 @@ const linkAttributes: Readonly<Record<string, readonly string[]>> = {
   video: ["poster", "src"],
 };
 
-export function rewriteLink(link: string, { prefix, host, requestHost }: RewriteContext): string {
+export function rewriteLink(link: string, { prefix, upstreamHost, requestHost }: RewriteContext): string {
   const [, linkHost, rest = ""] = /^(?:(?:https?:)?\/\/([^/?#]*))?(.*)$/is.exec(link) ?? [];
-  const isOtherHost = linkHost !== undefined && linkHost !== host && linkHost !== requestHost;
+  const isOtherHost = linkHost !== undefined && linkHost !== upstreamHost && linkHost !== requestHost;
   const path = linkHost !== undefined && rest === "" ? "/" : rest;
   if (isOtherHost || !path.startsWith("/")) return link;
   const hasPrefix = path === prefix || path.startsWith(`${prefix}/`);

@@ -44,18 +44,18 @@ export interface ServiceEndpoint {
   readonly address: string;
   readonly port: string;
   /** The name of the pod in the endpoint's targetRef. It is not verified. */
-  readonly pod: string | undefined;
+  readonly podName: string | undefined;
 }
 
 /**
- * Returns the ready endpoints of a Service port. To spread the load, the list is rotated by `fraction`, a random number
+ * Returns the ready endpoints of a Service port. To spread the load, the list is rotated by `randomFraction`, a random number
  * from 0 to 1. `port` is a number, a name or "". Throws StatusError 503 if the Service has no port with that number.
  */
 export async function serviceEndpoints(
   reader: ObjectReader,
   name: string,
   port: string,
-  fraction: number,
+  randomFraction: number,
 ): Promise<ServiceEndpoint[]> {
   const service = await reader.get("", "services", name);
   let portName = port;
@@ -72,11 +72,11 @@ export async function serviceEndpoints(
       const [address] = arrayAt(endpoint, "addresses");
       if (recordAt(endpoint, "conditions").ready === false || typeof address !== "string") return [];
       const targetRef = recordAt(endpoint, "targetRef");
-      const pod = stringAt(targetRef, "kind") === "Pod" ? stringAt(targetRef, "name") : undefined;
-      return [{ address, port: portOf(slicePort), pod }];
+      const podName = stringAt(targetRef, "kind") === "Pod" ? stringAt(targetRef, "name") : undefined;
+      return [{ address, port: portOf(slicePort), podName }];
     });
   });
-  const from = Math.floor(fraction * ready.length);
+  const from = Math.floor(randomFraction * ready.length);
   return [...ready.slice(from), ...ready.slice(0, from)];
 }
 

@@ -26,25 +26,25 @@ export function parseProxyName(text: string): ProxyName | undefined {
  * The destination of a proxied request: either an origin such as "http://10.42.0.7:8080", or the kubelet API of the
  * named node.
  */
-export type ProxyTarget = { readonly origin: string } | { readonly kubeletOf: string };
+export type ProxyTarget = { readonly origin: string } | { readonly kubeletNodeName: string };
 
 /**
- * Resolves a proxy URL to its destination. `fraction` is a random number from 0 to 1 that selects among a Service's
+ * Resolves a proxy URL to its destination. `randomFraction` is a random number from 0 to 1 that selects among a Service's
  * endpoints. Throws StatusError with Kubernetes' messages.
  */
 export async function proxyTarget(
   options: HttpOptions,
   { path }: Pick<ResourceRequest, "path">,
-  fraction: number,
+  randomFraction: number,
 ): Promise<ProxyTarget> {
   const { plural, namespace = "", name: text = "" } = path;
   const proxyName = parseProxyName(text);
   if (!proxyName) throw badRequest(`invalid ${plural.slice(0, -1)} request ${JSON.stringify(text)}`);
   const reader = new ObjectReader(options.core, namespace);
   if (plural === "pods") return podOrigin(await reader.get("", "pods", proxyName.name), proxyName);
-  if (plural === "services") return serviceOrigin(reader, proxyName, fraction);
+  if (plural === "services") return serviceOrigin(reader, proxyName, randomFraction);
   const node = await reader.get("", "nodes", proxyName.name);
-  if (proxyName.port === "" || proxyName.port === "10250") return { kubeletOf: proxyName.name };
+  if (proxyName.port === "" || proxyName.port === "10250") return { kubeletNodeName: proxyName.name };
   const addresses = arrayAt(recordAt(node, "status"), "addresses");
   const nodeAddress = addresses.find((each) => stringAt(each, "type") === "InternalIP") ?? addresses[0];
   return { origin: originOf(proxyName.scheme, stringAt(nodeAddress, "address"), proxyName.port) };
@@ -65,9 +65,9 @@ function podOrigin(pod: unknown, { scheme, port }: ProxyName): ProxyTarget {
 async function serviceOrigin(
   reader: ObjectReader,
   { name, scheme, port }: ProxyName,
-  fraction: number,
+  randomFraction: number,
 ): Promise<ProxyTarget> {
-  for (const { address, port: target, pod: podName } of await serviceEndpoints(reader, name, port, fraction)) {
+  for (const { address, port: target, podName } of await serviceEndpoints(reader, name, port, randomFraction)) {
     if (podName === undefined) continue;
     const pod = await reader.get("", "pods", podName).catch(() => undefined);
     const ips = arrayAt(recordAt(pod, "status"), "podIPs").map((each) => stringAt(each, "ip"));

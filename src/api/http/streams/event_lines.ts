@@ -3,7 +3,7 @@ import type { CoreEvent, JsonBytes } from "../../core.ts";
 
 const encoder = new TextEncoder();
 const lineEnd = encoder.encode("}\n");
-const heads = {
+const linePrefixes = {
   ADDED: encoder.encode('{"type":"ADDED","object":'),
   MODIFIED: encoder.encode('{"type":"MODIFIED","object":'),
   DELETED: encoder.encode('{"type":"DELETED","object":'),
@@ -30,7 +30,7 @@ export function eventLine({ type, object }: CoreEvent, jsonBytes: JsonBytes): Ui
     const line = lines[at];
     if (line !== undefined && line.object === object && line.type === type) return line.bytes;
   }
-  const bytes = concatBytes([heads[type], jsonBytes(object), lineEnd]);
+  const bytes = concatBytes([linePrefixes[type], jsonBytes(object), lineEnd]);
   lines.push({ type, object, bytes });
   if (lines.length > maxCachedLines) lines.shift();
   return bytes;

@@ -41,7 +41,7 @@ export function encodeList(
 ): Uint8Array<ArrayBuffer> {
   const writer = new ListWriter(rest, options);
   for (const object of items) writer.add(jsonBytes(object));
-  return writer.take(listSuffix);
+  return writer.takeChunk(listSuffix);
 }
 
 /**
@@ -64,7 +64,7 @@ class ListWriter {
   }
 
   /** Whether the item fits into the current chunk. An empty chunk accepts an item of any size. */
-  hasRoom(item: Uint8Array): boolean {
+  fitsInChunk(item: Uint8Array): boolean {
     return this.#items.length === 0 || this.#head.length + this.#itemBytes + item.length + 1 <= chunkBytes;
   }
 
@@ -74,7 +74,7 @@ class ListWriter {
   }
 
   /** Returns what was added since the last call, followed by `tail`. */
-  take(tail = noBytes): Uint8Array<ArrayBuffer> {
+  takeChunk(tail = noBytes): Uint8Array<ArrayBuffer> {
     const chunk = new Uint8Array(this.#head.length + this.#itemBytes + tail.length);
     chunk.set(this.#head);
     let at = this.#head.length;
@@ -142,10 +142,10 @@ async function* chunksOf(
   for await (const page of pagesOf(items, remainingPages))
     for (const object of page) {
       const item = jsonBytes(object);
-      if (!writer.hasRoom(item)) yield writer.take();
+      if (!writer.fitsInChunk(item)) yield writer.takeChunk();
       writer.add(item);
     }
-  yield writer.take(listSuffix);
+  yield writer.takeChunk(listSuffix);
 }
 
 async function* pagesOf(

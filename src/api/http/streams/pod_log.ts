@@ -18,12 +18,12 @@ export async function serveLog(options: HttpOptions, resource: ResourceRequest):
   // An unscheduled pod has an empty log.
   if (target.nodeName === "") return textResponse(200, "");
 
-  const stop = new AbortController();
-  const onAbort = () => stop.abort();
+  const abortController = new AbortController();
+  const onAbort = () => abortController.abort();
   resource.request.signal.addEventListener("abort", onAbort, { once: true });
   let chunks: AsyncIterator<Uint8Array>;
   try {
-    const log = await kubeletOf(options, target).logs(request, stop.signal);
+    const log = await kubeletOf(options, target).logs(request, abortController.signal);
     chunks = log[Symbol.asyncIterator]();
   } catch (error) {
     resource.request.signal.removeEventListener("abort", onAbort);
@@ -31,7 +31,7 @@ export async function serveLog(options: HttpOptions, resource: ResourceRequest):
   }
   const release = () => {
     resource.request.signal.removeEventListener("abort", onAbort);
-    stop.abort();
+    abortController.abort();
   };
   const body = pullStream<Uint8Array>({ source: chunks, encode: (chunk) => chunk, release });
   return new Response(body, { status: 200, headers: { "content-type": "text/plain; charset=utf-8" } });

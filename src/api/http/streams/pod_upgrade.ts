@@ -64,7 +64,7 @@ export async function upgradePod(
   const streamRequest = { pod: target.ref, container, ...requestedStreams };
   const command = url.searchParams.getAll("command");
   if (subresource === "exec" && command.length === 0) throw badRequest("you must specify a command to execute");
-  const protocol = isSpdy(request) ? undefined : agreedProtocol(request, withBase64Forms(webSocketChannelProtocols));
+  const protocol = isSpdy(request) ? undefined : negotiateProtocol(request, withBase64Forms(webSocketChannelProtocols));
   const kind = subresource === "exec" ? "PodExecOptions" : "PodAttachOptions";
   await options.core.connect({
     ...connectRequest,
@@ -102,7 +102,7 @@ export async function upgradeWatch(
 
 /** Serves a log with one frame per chunk. */
 async function upgradeLog(options: HttpOptions, resource: ResourceRequest): Promise<WebSocketAccept | Response> {
-  const protocol = agreedProtocol(resource.request, bodyProtocols);
+  const protocol = negotiateProtocol(resource.request, bodyProtocols);
   return bodyFrames(await serveLog(options, resource), protocol, "bytes");
 }
 
@@ -122,7 +122,7 @@ function upgradePortForward(
       serveTunnel({ messages, send, close }, dial),
     );
   const channels = withBase64Forms([portChannelProtocol, halfClosingPortProtocol]);
-  const protocol = agreedProtocol(request, [tunnelProtocol, ...channels]);
+  const protocol = negotiateProtocol(request, [tunnelProtocol, ...channels]);
   if (protocol === tunnelProtocol) return { protocol, serve: (connection) => serveTunnel(connection, dial) };
   const ports = url.searchParams.getAll("ports").flatMap((text) => text.split(",").map(Number));
   if (ports.length === 0 || ports.length > 32) throw badRequest("you must specify at least 1 and at most 32 ports");
@@ -144,7 +144,7 @@ function offeredProtocols(request: Request): readonly string[] {
 }
 
 /** The first offered subprotocol that is supported. */
-function agreedProtocol(request: Request, supportedProtocols: readonly string[]): string {
+function negotiateProtocol(request: Request, supportedProtocols: readonly string[]): string {
   const offered = offeredProtocols(request);
   const agreed = offered.find((offer) => supportedProtocols.includes(offer));
   if (agreed === undefined)

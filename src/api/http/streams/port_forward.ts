@@ -42,9 +42,9 @@ export async function serveTunnel(
         errorStreamsByRequestId.set(requestId, stream);
         return;
       }
-      const errors = errorStreamsByRequestId.get(requestId);
+      const errorStream = errorStreamsByRequestId.get(requestId);
       errorStreamsByRequestId.delete(requestId);
-      void forward(stream, errors, Number(stream.headers.get("port")), dial);
+      void forward(stream, errorStream, Number(stream.headers.get("port")), dial);
     },
   });
   try {
@@ -57,12 +57,17 @@ export async function serveTunnel(
 }
 
 /** Forwards one connection in both directions, then closes both streams. Errors are written to the error stream. */
-async function forward(data: SpdyStream, errors: SpdyStream | undefined, port: number, dial: Dial): Promise<void> {
+async function forward(
+  dataStream: SpdyStream,
+  errorStream: SpdyStream | undefined,
+  port: number,
+  dial: Dial,
+): Promise<void> {
   // Data may arrive before the connection to the pod is open.
   const podStreamPromise = dial(port);
   let pendingWrites: Promise<unknown> = podStreamPromise.catch(() => undefined);
   let queuedBytes = 0;
-  data.onData = (bytes) => {
+  dataStream.onData = (bytes) => {
     queuedBytes += bytes.length;
     pendingWrites = pendingWrites
       .then(async () => (await podStreamPromise).write(bytes))
@@ -75,7 +80,7 @@ async function forward(data: SpdyStream, errors: SpdyStream | undefined, port: n
     // Apply backpressure only if too much data is queued, because it also stalls the session's other connections.
     return queuedBytes > maxQueuedBytes ? pendingWrites.then(() => undefined) : undefined;
   };
-  data.onEnd = (reset) => {
+  dataStream.onEnd = (reset) => {
     const closeOrHalfClose = async () => {
       const stream = await podStreamPromise;
       if (reset) stream.close();
@@ -85,13 +90,13 @@ async function forward(data: SpdyStream, errors: SpdyStream | undefined, port: n
   };
   try {
     const stream = await podStreamPromise;
-    for await (const bytes of stream.input) await data.write(bytes);
+    for await (const bytes of stream.input) await dataStream.write(bytes);
     stream.close();
   } catch (error) {
-    await errors?.write(encoder.encode(`error forwarding port ${port} to pod: ${describeError(error)}`));
+    await errorStream?.write(encoder.encode(`error forwarding port ${port} to pod: ${describeError(error)}`));
   }
-  await data.end();
-  await errors?.end();
+  await dataStream.end();
+  await errorStream?.end();
 }
 
 /**

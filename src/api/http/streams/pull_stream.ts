@@ -14,22 +14,22 @@ export interface PullStream<T> {
  * client disconnects while a read is pending. The result of that read is discarded.
  */
 export function pullStream<T>({ source, encode, encodeError, release }: PullStream<T>): ReadableStream<Uint8Array> {
-  let isOver = false;
+  let isFinished = false;
   const finish = () => {
-    if (isOver) return;
-    isOver = true;
+    if (isFinished) return;
+    isFinished = true;
     release();
   };
   const pump: BodyPump = async (write) => {
     try {
-      while (!isOver) {
+      while (!isFinished) {
         const { done, value } = await source.next();
-        if (done === true || isOver) break;
+        if (done === true || isFinished) break;
         const backpressure = write(encode(value));
         if (backpressure) await backpressure;
       }
     } catch (error) {
-      if (isOver) return;
+      if (isFinished) return;
       if (!encodeError) throw error;
       void write(encodeError(error));
     } finally {
@@ -37,7 +37,7 @@ export function pullStream<T>({ source, encode, encodeError, release }: PullStre
     }
   };
   return pumpedStream(pump, () => {
-    if (isOver) return;
+    if (isFinished) return;
     finish();
     void Promise.resolve(source.return?.()).catch(() => undefined);
   });

@@ -46,15 +46,15 @@ const streamTypes: readonly string[] = ["error", "stdin", "stdout", "stderr", "r
 
 /**
  * Copies data in both directions until the process exits or the client disconnects. If opening the container stream
- * (`open`) fails, the error is sent to the client.
+ * (`containerStreamPromise`) fails, the error is sent to the client.
  */
 export async function serveSpdyStreams(
   connection: RawConnection,
-  open: Promise<ContainerStream>,
+  containerStreamPromise: Promise<ContainerStream>,
   options: ContainerStreamOptions,
 ): Promise<void> {
   // The error is handled once all streams are open.
-  open.catch(() => undefined);
+  containerStreamPromise.catch(() => undefined);
   const expectedStreams = ["error", ...(["stdin", "stdout", "stderr"] as const).filter((name) => options[name])];
   if (options.tty) expectedStreams.push("resize");
   const streams = new Map<string, SpdyStream>();
@@ -66,28 +66,28 @@ export async function serveSpdyStreams(
       if (!streamTypes.includes(name) || streams.has(name))
         throw badRequest(`invalid stream type ${JSON.stringify(name)}`);
       streams.set(name, stream);
-      if (name === "stdin") forwardStdin(stream, open);
-      if (name === "resize") forwardResizes(stream, open);
+      if (name === "stdin") forwardStdin(stream, containerStreamPromise);
+      if (name === "resize") forwardResizes(stream, containerStreamPromise);
       // Compare only the count, as Kubernetes does: a client with a TTY may open stderr instead of resize.
       if (streams.size === expectedStreams.length) allStreamsOpen.resolve();
     },
   });
-  const reading = (async () => {
+  const readLoop = (async () => {
     try {
       for await (const bytes of connection.input) await session.receive(bytes);
     } finally {
       session.close();
       allStreamsOpen.reject(new Error("the client disconnected"));
-      open.then((stream) => stream.close()).catch(() => undefined);
+      containerStreamPromise.then((stream) => stream.close()).catch(() => undefined);
     }
   })();
-  reading.catch(() => connection.close());
+  readLoop.catch(() => connection.close());
   allStreamsOpen.promise.catch(() => undefined);
 
   let status: unknown;
   try {
     await allStreamsOpen.promise;
-    const stream = await open;
+    const stream = await containerStreamPromise;
     for await (const { stream: name, bytes } of stream.output) if (options[name]) await streams.get(name)?.write(bytes);
     status = exitStatus(await stream.exitCode);
     stream.close();
@@ -100,18 +100,21 @@ export async function serveSpdyStreams(
   await streams.get("error")?.write(encoder.encode(JSON.stringify(status)));
   for (const stream of streams.values()) await stream.end();
   connection.end();
-  await reading.catch(() => undefined);
+  await readLoop.catch(() => undefined);
 }
 
-function forwardStdin(stream: SpdyStream, open: Promise<ContainerStream>): void {
+function forwardStdin(stream: SpdyStream, containerStreamPromise: Promise<ContainerStream>): void {
   // Writes fail after the process has exited. The exit is reported on the error stream.
-  stream.onData = (bytes) => open.then((process) => process.writeStdin(bytes.slice())).catch(() => undefined);
-  stream.onEnd = () => void open.then((process) => process.endStdin()).catch(() => undefined);
+  stream.onData = (bytes) =>
+    containerStreamPromise.then((process) => process.writeStdin(bytes.slice())).catch(() => undefined);
+  stream.onEnd = () => void containerStreamPromise.then((process) => process.endStdin()).catch(() => undefined);
 }
 
-function forwardResizes(stream: SpdyStream, open: Promise<ContainerStream>): void {
+function forwardResizes(stream: SpdyStream, containerStreamPromise: Promise<ContainerStream>): void {
   stream.onData = (bytes) => {
     const size = terminalSize(bytes);
-    return size && open.then((process) => process.resize(size.columns, size.rows)).catch(() => undefined);
+    return (
+      size && containerStreamPromise.then((process) => process.resize(size.columns, size.rows)).catch(() => undefined)
+    );
   };
 }

@@ -23,7 +23,7 @@ export interface WatchStreamOptions {
   /** The timeout that the client requested. */
   readonly timeoutSeconds: number | undefined;
   /** Aborted when the client disconnects. */
-  readonly disconnected: AbortSignal;
+  readonly disconnectSignal: AbortSignal;
   readonly warnings?: readonly string[];
   /** Starts the watch. The watch calls `onDropped` if it ends because the client is too slow. */
   start(signal: AbortSignal, onDropped: () => void): AsyncIterable<CoreEvent>;
@@ -39,8 +39,8 @@ export interface WatchStreamOptions {
  * previous one. A slow client's backlog therefore stays in the ApiCore's queue, which has a size limit.
  */
 export async function watchResponse(options: WatchStreamOptions): Promise<Response> {
-  const { clock, log, disconnected } = options;
-  const stop = new AbortController();
+  const { clock, log, disconnectSignal } = options;
+  const abortController = new AbortController();
   let response: Response | undefined;
   let isFinished = false;
   const startDrainTimeout = () => {
@@ -49,22 +49,22 @@ export async function watchResponse(options: WatchStreamOptions): Promise<Respon
     // This has no effect if the response has been completely written by then.
     clock.schedule(drainTimeoutMs, () => response && abortResponse(response));
   };
-  const end = () => stop.abort();
+  const end = () => abortController.abort();
   const timer = clock.schedule(Math.min((options.timeoutSeconds ?? 3600) * 1000, maxWatchMs), () => {
     startDrainTimeout();
     end();
   });
-  disconnected.addEventListener("abort", end, { once: true });
-  if (disconnected.aborted) end();
+  disconnectSignal.addEventListener("abort", end, { once: true });
+  if (disconnectSignal.aborted) end();
   const release = () => {
     timer.cancel();
-    disconnected.removeEventListener("abort", end);
-    stop.abort();
+    disconnectSignal.removeEventListener("abort", end);
+    abortController.abort();
   };
 
   let events: AsyncIterator<CoreEvent>;
   try {
-    events = options.start(stop.signal, startDrainTimeout)[Symbol.asyncIterator]();
+    events = options.start(abortController.signal, startDrainTimeout)[Symbol.asyncIterator]();
   } catch (error) {
     release();
     throw error;

@@ -21,7 +21,7 @@ export async function serveHistory(options: HttpOptions, identity: Identity, url
     );
   authorize(authorizer, { identity, verb: "list", group: "", resource: "events", namespace });
   const logAccess = { identity, verb: "get", group: "", resource: "pods", subresource: "log", namespace };
-  const withLines = authorizer.decide(logAccess).allowed;
-  const items = await history.read({ namespace, sinceMs, withLines, isOwn: url.searchParams.has("own") });
+  const includesLogLines = authorizer.decide(logAccess).allowed;
+  const items = await history.read({ namespace, sinceMs, includesLogLines, isLocalOnly: url.searchParams.has("own") });
   return jsonResponse(200, { kind: "EventList", apiVersion: "v1", metadata: {}, items });
 }

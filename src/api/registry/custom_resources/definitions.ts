@@ -35,7 +35,7 @@ export interface DefinitionsOptions {
   readonly random: Random;
   readonly log: Log;
   /** Definitions that are served unless the store has a definition with the same name. */
-  readonly builtIn?: (() => Promise<readonly Observed<CustomResourceDefinition>[]>) | undefined;
+  readonly loadBuiltIn?: (() => Promise<readonly Observed<CustomResourceDefinition>[]>) | undefined;
 }
 
 /**
@@ -47,13 +47,13 @@ export class Definitions {
   #definitions = new Map<string, TrackedDefinition>();
   /** The revision up to which `#definitions` is current. */
   #revision = 0;
-  #published: readonly AnyKind[] = [];
+  #publishedKinds: readonly AnyKind[] = [];
   #compiler: SchemaCompiler | undefined;
   /** The kinds of each built-in CRD, indexed by the store key that the CRD would have if it were stored. */
-  #builtIn: ReadonlyMap<string, readonly AnyKind[]> | undefined;
+  #builtInKinds: ReadonlyMap<string, readonly AnyKind[]> | undefined;
   #subscription: Subscription | undefined;
   #closed = false;
-  #reading: Promise<void> | undefined;
+  #currentRead: Promise<void> | undefined;
   #nextRead: Promise<void> | undefined;
 
   constructor(options: DefinitionsOptions) {
@@ -65,8 +65,8 @@ export class Definitions {
    * arrive during a read share the next read. Throws StoreError if the store is unavailable.
    */
   refresh(): Promise<void> {
-    if (this.#reading === undefined) return this.#read();
-    this.#nextRead ??= this.#reading
+    if (this.#currentRead === undefined) return this.#read();
+    this.#nextRead ??= this.#currentRead
       .catch(() => undefined)
       .then(() => {
         this.#nextRead = undefined;
@@ -81,14 +81,14 @@ export class Definitions {
   }
 
   #read(): Promise<void> {
-    this.#reading = this.#list().finally(() => {
-      this.#reading = undefined;
+    this.#currentRead = this.#list().finally(() => {
+      this.#currentRead = undefined;
     });
-    return this.#reading;
+    return this.#currentRead;
   }
 
   async #list(): Promise<void> {
-    this.#options.hub.open(prefix);
+    this.#options.hub.startRetaining(prefix);
     const { entries, revision } = await this.#options.storage.list(prefix);
     if (revision >= this.#revision) {
       const before = this.#definitions;
@@ -144,23 +144,23 @@ export class Definitions {
       [...this.#definitions.values()].some((one) => isNew(one) && needsCompiler(one.definition.spec))
     )
       this.#compiler = await loadSchemaCompiler();
-    this.#builtIn ??= await this.#loadBuiltIn();
+    this.#builtInKinds ??= await this.#loadBuiltIn();
     const storedKinds = [...this.#definitions.values()].flatMap((one) => {
       one.kinds ??= this.#createKinds(one.definition);
       return one.kinds;
     });
-    const builtInKinds = [...this.#builtIn].flatMap(([key, kinds]) =>
+    const builtInKinds = [...this.#builtInKinds].flatMap(([key, kinds]) =>
       this.#definitions.get(key)?.kinds?.length ? [] : kinds,
     );
     const kinds = [...storedKinds, ...builtInKinds];
-    const previousKinds = this.#published;
+    const previousKinds = this.#publishedKinds;
     if (kinds.length === previousKinds.length && kinds.every((kind, index) => kind === previousKinds[index])) return;
-    this.#published = kinds;
+    this.#publishedKinds = kinds;
     this.#options.kinds.setCustom(kinds);
   }
 
   async #loadBuiltIn(): Promise<ReadonlyMap<string, readonly AnyKind[]>> {
-    const definitions = (await this.#options.builtIn?.()) ?? [];
+    const definitions = (await this.#options.loadBuiltIn?.()) ?? [];
     return new Map(
       definitions.map((definition) => [
         objectKey(customResourceDefinitionKind, undefined, definition.metadata.name),

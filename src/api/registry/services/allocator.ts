@@ -74,8 +74,8 @@ export class ServiceAllocator implements ValueAllocator {
   readonly #clock: Clock;
   readonly #random: Random;
   readonly #cidr: string;
-  readonly #addresses: NumberRange;
-  readonly #ports: NumberRange;
+  readonly #addressRange: NumberRange;
+  readonly #nodePortRange: NumberRange;
 
   constructor(
     store: Store,
@@ -90,8 +90,8 @@ export class ServiceAllocator implements ValueAllocator {
     this.#clock = clock;
     this.#random = random;
     this.#cidr = serviceCidr;
-    this.#addresses = serviceAddresses(serviceCidr);
-    this.#ports = nodePortRange;
+    this.#addressRange = serviceAddresses(serviceCidr);
+    this.#nodePortRange = nodePortRange;
   }
 
   async plan(object: ApiObject | undefined, old: StoredObject | undefined): Promise<AllocationPlan> {
@@ -99,7 +99,7 @@ export class ServiceAllocator implements ValueAllocator {
     const compare: Compare[] = [];
     const neededClaims =
       object === undefined ? new Set<string>() : await this.#allocate(object, oldClaims, old, compare);
-    const also: Operation[] = [];
+    const extraOperations: Operation[] = [];
     const { namespace = "", name = "" } = object?.metadata ?? {};
     const portValue = new Uint8Array([claimVersion, ...keyBytes(`${namespace}/${name}`)]);
     for (const claim of neededClaims) {
@@ -108,11 +108,11 @@ export class ServiceAllocator implements ValueAllocator {
       compare.push({ key, target: "create", result: "=", operand: 0 });
       const address = claim.startsWith(addressPrefix) ? claim.slice(addressPrefix.length) : undefined;
       const value = address === undefined ? portValue : encodeStored(this.#addressObject(address, namespace, name));
-      also.push({ type: "put", key, value });
+      extraOperations.push({ type: "put", key, value });
     }
     for (const claim of oldClaims)
-      if (!neededClaims.has(claim)) also.push({ type: "deleteRange", key: keyBytes(claim) });
-    return { compare, also };
+      if (!neededClaims.has(claim)) extraOperations.push({ type: "deleteRange", key: keyBytes(claim) });
+    return { compare, extraOperations };
   }
 
   #addressObject(address: string, namespace: string, name: string): ApiObject {
@@ -159,7 +159,7 @@ export class ServiceAllocator implements ValueAllocator {
         number !== undefined && number >= first && number <= last;
       const addError = (detail: string) =>
         errors.push(invalidValue("spec.clusterIPs", addresses, `failed to allocate IP ${address}: ${detail}`));
-      if (!containsAddress(this.#addresses)) {
+      if (!containsAddress(this.#addressRange)) {
         const ranges = await additionalRanges(this.#store, this.#storage);
         const range = ranges.find((one) => containsAddress(one.addresses));
         if (range === undefined) {
@@ -180,7 +180,7 @@ export class ServiceAllocator implements ValueAllocator {
       (await this.#pickFree(addressPrefix, range, dynamicBand(range, 16, 256), new Set(), claimKeyOf))?.slice(
         addressPrefix.length,
       );
-    const preferred = await pickFrom(this.#addresses);
+    const preferred = await pickFrom(this.#addressRange);
     if (preferred !== undefined) return preferred;
     for (const { addresses, unchangedCondition } of await additionalRanges(this.#store, this.#storage)) {
       const address = await pickFrom(addresses);
@@ -192,7 +192,7 @@ export class ServiceAllocator implements ValueAllocator {
   }
 
   async #allocatePorts(spec: ServiceSpec, existingClaims: ReadonlySet<string>, errors: FieldError[]): Promise<void> {
-    const { first, last } = this.#ports;
+    const { first, last } = this.#nodePortRange;
     const reserved = new Set<string>();
     const check = async (field: string, port: number) => {
       const claim = portPrefix + String(port);
@@ -222,9 +222,9 @@ export class ServiceAllocator implements ValueAllocator {
   }
 
   async #pickPort(reserved: ReadonlySet<string>): Promise<number> {
-    const band = dynamicBand(this.#ports, 32, 128);
+    const band = dynamicBand(this.#nodePortRange, 32, 128);
     const portClaimKeyOf = (number: number) => portPrefix + String(number);
-    const claim = await this.#pickFree(portPrefix, this.#ports, band, reserved, portClaimKeyOf);
+    const claim = await this.#pickFree(portPrefix, this.#nodePortRange, band, reserved, portClaimKeyOf);
     if (claim === undefined) throw rangeIsFull("a nodePort");
     return Number(claim.slice(portPrefix.length));
   }

@@ -6,7 +6,7 @@ import type { AllocationPlan, ValueAllocator } from "../registry.ts";
 import { collectionPrefix } from "../storage/keys.ts";
 import type { ObjectStorage } from "../storage/object_storage.ts";
 
-const emptyPlan: AllocationPlan = { compare: [], also: [] };
+const emptyPlan: AllocationPlan = { compare: [], extraOperations: [] };
 
 /**
  * Prevents the deletion of an IPAddress while a Service uses the address, because that object is what reserves the

@@ -38,7 +38,7 @@ export class EncryptionError extends Error {
 
 interface ClusterKey {
   /** The key's ID, in hex. */
-  readonly name: string;
+  readonly id: string;
   readonly key: Uint8Array;
 }
 
@@ -63,22 +63,22 @@ export class ValueCipher {
       throw new EncryptionError(
         `Cannot encrypt: at least one key is required, and each key must be ${keyBytes} bytes long`,
       );
-    this.#keys = keys.map((key) => ({ key, name: keyIdOf(key) }));
+    this.#keys = keys.map((key) => ({ key, id: keyIdOf(key) }));
     this.#dataKey = undefined;
     this.#dataKeyCache.clear();
   }
 
   /** Whether values under this store key should be encrypted. */
-  covers(storeKey: string): boolean {
+  shouldEncrypt(storeKey: string): boolean {
     return this.prefixes.some((prefix) => storeKey.startsWith(prefix));
   }
 
   /** Whether the value is encrypted with the newest cluster key. */
-  isCurrent(value: Uint8Array): boolean {
-    return value[0] === encryptedValueVersion && hex(value.subarray(1, headerBytes)) === this.#keys[0]?.name;
+  usesNewestKey(value: Uint8Array): boolean {
+    return value[0] === encryptedValueVersion && hex(value.subarray(1, headerBytes)) === this.#keys[0]?.id;
   }
 
-  encrypt(storeKey: string, plain: Uint8Array): Uint8Array {
+  encrypt(storeKey: string, plaintext: Uint8Array): Uint8Array {
     const [current] = this.#keys;
     if (!current) throw new EncryptionError("Cannot encrypt: there is no key");
     if (!this.#dataKey || ++this.#valuesUnderDataKey > valuesPerKey) {
@@ -87,10 +87,10 @@ export class ValueCipher {
       this.#valuesUnderDataKey = 0;
     }
     const { key, wrapped } = this.#dataKey;
-    const encrypted = this.#encrypt(key, plain, new TextEncoder().encode(storeKey));
+    const encrypted = this.#encrypt(key, plaintext, new TextEncoder().encode(storeKey));
     const value = new Uint8Array(headerBytes + wrappedBytes + encrypted.length);
     value[0] = encryptedValueVersion;
-    value.set(Buffer.from(current.name, "hex"), 1);
+    value.set(Buffer.from(current.id, "hex"), 1);
     value.set(wrapped, headerBytes);
     value.set(encrypted, headerBytes + wrappedBytes);
     return value;
@@ -102,7 +102,7 @@ export class ValueCipher {
    */
   decrypt(storeKey: string, value: Uint8Array): Uint8Array {
     const keyId = hex(value.subarray(1, headerBytes));
-    const clusterKey = this.#keys.find((each) => each.name === keyId);
+    const clusterKey = this.#keys.find((each) => each.id === keyId);
     if (!clusterKey)
       throw new EncryptionError(
         `it is encrypted with the key ${keyId}, which is not in DATA-DIR/pki/encryption.keys: restore that file from a backup, or copy it from another server`,
@@ -118,10 +118,10 @@ export class ValueCipher {
     return decrypt(key, value.subarray(headerBytes + wrappedBytes), new TextEncoder().encode(storeKey));
   }
 
-  #encrypt(key: Uint8Array, plain: Uint8Array, context: Uint8Array): Uint8Array {
+  #encrypt(key: Uint8Array, plaintext: Uint8Array, context: Uint8Array): Uint8Array {
     const nonce = this.#random.bytes(nonceBytes);
     const cipher = createCipheriv("aes-256-gcm", key, nonce).setAAD(context);
-    return Buffer.concat([nonce, cipher.update(plain), cipher.final(), cipher.getAuthTag()]);
+    return Buffer.concat([nonce, cipher.update(plaintext), cipher.final(), cipher.getAuthTag()]);
   }
 }
 

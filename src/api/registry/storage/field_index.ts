@@ -51,7 +51,7 @@ export class FieldIndexes {
     if (!this.#indexes.has(prefix + field)) return undefined;
     // The result must include every write that was acknowledged before this call.
     const { revision } = await this.#storage.store.range({ key: keyBytes(prefix), countOnly: true });
-    await this.#hub.reached(revision);
+    await this.#hub.waitForRevision(revision);
     return this.#indexes.get(prefix + field)?.find(value);
   }
 
@@ -66,7 +66,7 @@ export class FieldIndexes {
       this.#indexes.has(prefix + field)
     )
       return;
-    this.#hub.open(prefix);
+    this.#hub.startRetaining(prefix);
     const { entries, revision } = await this.#storage.list(prefix);
     if (this.#indexes.has(prefix + field)) return;
     const index = new FieldIndex((object) => getter(object), entries);

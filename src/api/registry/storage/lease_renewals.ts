@@ -38,7 +38,7 @@ export class LeaseRenewals {
   }
 
   /** Returns the Lease entry with its newest in-memory renewal applied. Other entries are returned unchanged. */
-  current(entry: Entry): Entry {
+  withRenewal(entry: Entry): Entry {
     if (!entry.key.startsWith(nodeLeasePrefix)) return entry;
     const renewal = this.#renewals.get(entry.key);
     if (renewal?.modRevision === entry.modRevision) return renewal.entry;
@@ -48,9 +48,9 @@ export class LeaseRenewals {
     return { ...entry, object: deepFreeze({ ...entry.object, spec: { ...(isRecord(spec) ? spec : {}), renewTime } }) };
   }
 
-  /** Applies `current` to entries of one resource. Skips the loop unless the entries are Leases. */
-  allCurrent(entries: readonly Entry[]): readonly Entry[] {
-    return entries[0]?.key.startsWith(leasePrefix) ? entries.map((entry) => this.current(entry)) : entries;
+  /** Applies `withRenewal` to entries of one resource. Skips the loop unless the entries are Leases. */
+  withRenewals(entries: readonly Entry[]): readonly Entry[] {
+    return entries[0]?.key.startsWith(leasePrefix) ? entries.map((entry) => this.withRenewal(entry)) : entries;
   }
 
   /**
@@ -79,7 +79,7 @@ export class LeaseRenewals {
     this.#renewals.set(entry.key, { modRevision: entry.modRevision, persistedAt: this.#clock.monotonicMs(), entry });
   }
 
-  forget(key: string): void {
+  remove(key: string): void {
     this.#renewals.delete(key);
   }
 }

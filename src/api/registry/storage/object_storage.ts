@@ -26,7 +26,7 @@ export interface Entry {
    * True if the object is not stored in the current storage version. The next update then rewrites the object, even if
    * it changes nothing.
    */
-  readonly outdated?: boolean;
+  readonly hasOldStorageVersion?: boolean;
 }
 
 export interface Page {
@@ -64,13 +64,13 @@ export interface ObjectChange {
   readonly lease?: bigint;
   /** Additional comparisons and operations for the same transaction. */
   readonly compare?: readonly Compare[];
-  readonly also?: readonly Operation[];
+  readonly extraOperations?: readonly Operation[];
 }
 
-export type Outcome =
-  | { readonly done: true; readonly revision: number; readonly entry: Entry | undefined }
-  /** A comparison failed and nothing was written. `present` is the current object. */
-  | { readonly done: false; readonly present: Entry | undefined };
+export type CommitResult =
+  | { readonly isCommitted: true; readonly revision: number; readonly entry: Entry | undefined }
+  /** A comparison failed and nothing was written. `currentEntry` is the current object. */
+  | { readonly isCommitted: false; readonly currentEntry: Entry | undefined };
 
 /** The size of the decoded-object cache. It holds all objects of a small cluster and bounds memory in a large one. */
 const maxCachedObjects = 20_000;
@@ -115,7 +115,7 @@ export class ObjectStorage {
   }
 
   /** Returns a view of this storage whose writes are rejected unless `term` is the current leader's term. */
-  fenced(term: number): ObjectStorage {
+  withFencingTerm(term: number): ObjectStorage {
     return new ObjectStorage(this.store, this.#clock, this.#cipher, this.#cache, term, this.#throttle);
   }
 
@@ -191,7 +191,7 @@ export class ObjectStorage {
     let spentMs = 0;
     for (let at = 0; at < kvs.length; at += objectsPerPage) {
       if (spentMs >= timeSliceMs) {
-        await this.#throttle.next("");
+        await this.#throttle.acquire("");
         spentMs = 0;
       }
       const startMs = this.#clock.monotonicMs();
@@ -203,7 +203,7 @@ export class ObjectStorage {
   }
 
   /** Commits the change if the object still has the expected modRevision and all comparisons succeed. */
-  async commit(change: ObjectChange): Promise<Outcome> {
+  async commit(change: ObjectChange): Promise<CommitResult> {
     const key = keyBytes(change.key);
     const objectOperation: Operation =
       change.put === undefined
@@ -216,28 +216,29 @@ export class ObjectStorage {
           };
     const response = await this.store.txn({
       compare: [{ key, target: "mod", result: "=", operand: change.expectedModRevision }, ...(change.compare ?? [])],
-      success: [objectOperation, ...(change.also ?? [])],
+      success: [objectOperation, ...(change.extraOperations ?? [])],
       failure: [{ type: "range", request: { key } }],
       ...(this.#term === undefined ? {} : { term: this.#term }),
     });
     if (!response.succeeded) {
       const result = response.results[0];
       const kv = result?.type === "range" ? result.kvs[0] : undefined;
-      return { done: false, present: kv && this.entryOf(kv) };
+      return { isCommitted: false, currentEntry: kv && this.entryOf(kv) };
     }
     const name = storeName(change.key);
     if (change.put === undefined) {
       this.#cache.delete(name);
-      return { done: true, revision: response.revision, entry: undefined };
+      return { isCommitted: true, revision: response.revision, entry: undefined };
     }
     const cached = this.#cache.get(name);
     // The watch may have decoded this revision already. If so, share that object.
     if (cached && cached.modRevision >= response.revision) {
-      if (cached.modRevision === response.revision) return { done: true, revision: response.revision, entry: cached };
+      if (cached.modRevision === response.revision)
+        return { isCommitted: true, revision: response.revision, entry: cached };
     }
     const size = objectOperation.type === "put" ? objectOperation.value.length : 0;
     return {
-      done: true,
+      isCommitted: true,
       revision: response.revision,
       entry: this.#cacheWritten(change.key, change.put, response.revision, size),
     };
@@ -256,10 +257,10 @@ export class ObjectStorage {
   }
 
   /** Whether the value needs re-encryption, because it is stored in plain text or encrypted with an older key. */
-  async needsNewKey(key: string): Promise<boolean> {
-    if (!this.#cipher?.covers(key)) return false;
+  async needsReencryption(key: string): Promise<boolean> {
+    if (!this.#cipher?.shouldEncrypt(key)) return false;
     const [kv] = (await this.store.range({ key: keyBytes(key), serializable: true })).kvs;
-    return kv !== undefined && !this.#cipher.isCurrent(kv.value);
+    return kv !== undefined && !this.#cipher.usesNewestKey(kv.value);
   }
 
   /**
@@ -286,7 +287,7 @@ export class ObjectStorage {
    */
   async #reencryptValue({ key, value, modRevision, lease }: KeyValue): Promise<boolean> {
     const name = keyText(key);
-    if (!this.#cipher || this.#cipher.isCurrent(value)) return false;
+    if (!this.#cipher || this.#cipher.usesNewestKey(value)) return false;
     const encrypted = this.#cipher.encrypt(name, this.#decrypted(name, value));
     const { succeeded } = await this.store.txn({
       compare: [{ key, target: "mod", result: "=", operand: modRevision }],
@@ -298,7 +299,7 @@ export class ObjectStorage {
 
   #encode(key: string, object: ApiObject): Uint8Array {
     const value = encodeStored(object);
-    return this.#cipher?.covers(key) ? this.#cipher.encrypt(key, value) : value;
+    return this.#cipher?.shouldEncrypt(key) ? this.#cipher.encrypt(key, value) : value;
   }
 
   #decrypted(key: string, value: Uint8Array): Uint8Array {
@@ -334,7 +335,7 @@ export class ObjectStorage {
   }
 
   /** Removes a deleted object from the cache. Called when a watch sees the deletion. */
-  forget(deleted: KeyValue): void {
+  evictFromCache(deleted: KeyValue): void {
     const name = storeNameOf(deleted);
     const cached = this.#cache.get(name);
     if (cached && cached.modRevision < deleted.modRevision) this.#cache.delete(name);

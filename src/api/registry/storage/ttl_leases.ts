@@ -5,7 +5,7 @@ import type { Store } from "../../../store/store.ts";
 const bucketsPerTtl = 12;
 
 interface Bucket {
-  readonly until: number;
+  readonly endsAtMs: number;
   readonly lease: Promise<bigint>;
 }
 
@@ -16,7 +16,7 @@ interface Bucket {
 export class TtlLeases {
   readonly #store: Store;
   readonly #clock: Clock;
-  readonly #current = new Map<number, Bucket>();
+  readonly #bucketsByTtl = new Map<number, Bucket>();
 
   constructor(store: Store, clock: Clock) {
     this.#store = store;
@@ -25,23 +25,23 @@ export class TtlLeases {
 
   lease(timeToLiveSeconds: number): Promise<bigint> {
     const now = this.#clock.monotonicMs();
-    const current = this.#current.get(timeToLiveSeconds);
-    if (current && now < current.until) return current.lease;
+    const current = this.#bucketsByTtl.get(timeToLiveSeconds);
+    if (current && now < current.endsAtMs) return current.lease;
     const bucketSeconds = Math.max(1, Math.ceil(timeToLiveSeconds / bucketsPerTtl));
     const granted = this.#store.leaseGrant(timeToLiveSeconds + bucketSeconds);
-    const bucket: Bucket = { until: now + bucketSeconds * 1000, lease: granted.then(({ id }) => id) };
-    this.#current.set(timeToLiveSeconds, bucket);
+    const bucket: Bucket = { endsAtMs: now + bucketSeconds * 1000, lease: granted.then(({ id }) => id) };
+    this.#bucketsByTtl.set(timeToLiveSeconds, bucket);
     // Current callers receive the error, and the next call requests a new lease.
     bucket.lease.catch(() => {
-      if (this.#current.get(timeToLiveSeconds) === bucket) this.#current.delete(timeToLiveSeconds);
+      if (this.#bucketsByTtl.get(timeToLiveSeconds) === bucket) this.#bucketsByTtl.delete(timeToLiveSeconds);
     });
     return bucket.lease;
   }
 
   /** Drops a lease that was revoked or that expired after a clock jump, so that the next call requests a new one. */
-  async forget(timeToLiveSeconds: number, lease: bigint): Promise<void> {
-    const current = this.#current.get(timeToLiveSeconds);
-    if (current && (await current.lease) === lease && this.#current.get(timeToLiveSeconds) === current)
-      this.#current.delete(timeToLiveSeconds);
+  async invalidate(timeToLiveSeconds: number, lease: bigint): Promise<void> {
+    const current = this.#bucketsByTtl.get(timeToLiveSeconds);
+    if (current && (await current.lease) === lease && this.#bucketsByTtl.get(timeToLiveSeconds) === current)
+      this.#bucketsByTtl.delete(timeToLiveSeconds);
   }
 }

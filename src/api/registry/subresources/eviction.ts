@@ -12,7 +12,7 @@ import {
 import { isRecord } from "../../../lib/record.ts";
 import type { CoreRequest, CoreResponse } from "../../core.ts";
 import { draftOf, type StoredObject } from "../object.ts";
-import type { Registry, Subject } from "../registry.ts";
+import type { Registry, RequestScope } from "../registry.ts";
 import { admitSubresource } from "../verbs/admit.ts";
 import { type DeleteRequest, deleteObject, parseDeleteOptions } from "../verbs/delete.ts";
 import { getObject, listObjects } from "../verbs/read.ts";
@@ -33,7 +33,7 @@ const maxDisruptedPods = 2000;
  *
  * Throws 429 TooManyRequests if the client should retry later.
  */
-export async function evictPod(registry: Registry, subject: Subject, request: CoreRequest): Promise<CoreResponse> {
+export async function evictPod(registry: Registry, scope: RequestScope, request: CoreRequest): Promise<CoreResponse> {
   const { body, query } = request;
   if (!isRecord(body)) throw badRequest("the body must be an Eviction");
   const name = request.name ?? "";
@@ -45,20 +45,20 @@ export async function evictPod(registry: Registry, subject: Subject, request: Co
   const warnings: string[] = [];
   await admitSubresource(
     registry,
-    subject,
+    scope,
     { ...request, dryRun: deleteRequest.dryRun },
     "CREATE",
     evictionKind,
     warnings,
   );
   for (let attempt = 1; ; attempt++) {
-    const pod = await getObject(registry, subject, name, {});
-    const isBudgetDecremented = !ignoresBudgets(pod) && (await decrementBudget(registry, subject, pod, deleteRequest));
+    const pod = await getObject(registry, scope, name, {});
+    const isBudgetDecremented = !ignoresBudgets(pod) && (await decrementBudget(registry, scope, pod, deleteRequest));
     // If the budget was not decremented, delete the pod only if it is unchanged. This prevents a pod that has just
     // become ready from being evicted without counting against the budget.
     const { resourceVersion = isBudgetDecremented ? undefined : pod.metadata.resourceVersion } = deleteRequest;
     try {
-      await markAndDelete(registry, subject, name, { ...deleteRequest, resourceVersion });
+      await markAndDelete(registry, scope, name, { ...deleteRequest, resourceVersion });
       return { code: 201, object: successStatus(undefined, 201), warnings };
     } catch (error) {
       const shouldRetry =
@@ -68,7 +68,7 @@ export async function evictPod(registry: Registry, subject: Subject, request: Co
         attempt < maxAttempts;
       if (!shouldRetry) throw error;
       // Do not retry if the pod was replaced by another pod with the same name.
-      checkPreconditions(await getObject(registry, subject, name, {}), deleteRequest);
+      checkPreconditions(await getObject(registry, scope, name, {}), deleteRequest);
     }
   }
 }
@@ -85,12 +85,12 @@ function ignoresBudgets(pod: StoredObject): boolean {
  */
 async function decrementBudget(
   registry: Registry,
-  { namespace, identity }: Subject,
+  { namespace, identity }: RequestScope,
   pod: StoredObject,
   deleteRequest: DeleteRequest,
 ): Promise<boolean> {
-  const subject: Subject = { kind: podDisruptionBudgetKind, namespace, identity };
-  const { items } = await listObjects(registry, subject, {});
+  const scope: RequestScope = { kind: podDisruptionBudgetKind, namespace, identity };
+  const { items } = await listObjects(registry, scope, {});
   const [object, ...others] = items.filter((each) => protects(budgetOf(each), pod));
   if (object === undefined) return false;
   if (others.length > 0)
@@ -103,12 +103,12 @@ async function decrementBudget(
   const { spec, status } = budgetOf(object);
   const hasEnoughHealthy = status.desiredHealthy > 0 && status.currentHealthy >= status.desiredHealthy;
   if (!ready && (hasEnoughHealthy || spec.unhealthyPodEvictionPolicy === "AlwaysAllow")) return false;
-  await updateObject(registry, subject, {
+  await updateObject(registry, scope, {
     name: object.metadata.name,
     subresource: "status",
     dryRun: deleteRequest.dryRun,
     part: "status",
-    admitted: true,
+    skipsAdmission: true,
     warnings: [],
     desiredFrom: (old) => {
       checkAllowed(old);
@@ -179,16 +179,16 @@ function checkPreconditions({ metadata }: StoredObject, { uid, resourceVersion }
 /** Sets the pod's DisruptionTarget condition, then deletes the pod. */
 async function markAndDelete(
   registry: Registry,
-  subject: Subject,
+  scope: RequestScope,
   name: string,
   deleteRequest: DeleteRequest,
 ): Promise<void> {
-  const { object } = await updateObject(registry, subject, {
+  const { object } = await updateObject(registry, scope, {
     name,
     subresource: "status",
     dryRun: deleteRequest.dryRun,
     part: "status",
-    admitted: true,
+    skipsAdmission: true,
     warnings: [],
     desiredFrom: (old) => {
       checkPreconditions(old, deleteRequest);
@@ -208,7 +208,7 @@ async function markAndDelete(
     },
   });
   const resourceVersion = deleteRequest.resourceVersion === undefined ? undefined : object.metadata.resourceVersion;
-  await deleteObject(registry, subject, name, { ...deleteRequest, resourceVersion }, true);
+  await deleteObject(registry, scope, name, { ...deleteRequest, resourceVersion }, true);
 }
 
 function podOf(object: StoredObject): Pod {

@@ -7,7 +7,7 @@ import { badRequest, conflict, invalid } from "../../../kinds/meta/status_error.
 import { isRecord } from "../../../lib/record.ts";
 import type { CoreRequest, CoreResponse } from "../../core.ts";
 import { type ApiObject, draftOf, type StoredObject } from "../object.ts";
-import type { Registry, Subject } from "../registry.ts";
+import type { Registry, RequestScope } from "../registry.ts";
 import { admitSubresource } from "../verbs/admit.ts";
 import { writeOptions } from "../verbs/query.ts";
 import { successStatus } from "../verbs/success.ts";
@@ -16,7 +16,7 @@ import { copyPreconditions, updateObject } from "../verbs/update.ts";
 const bindingResource = { group: "", plural: "pods/binding" };
 
 /** Handles POST pods/NAME/binding and the older POST bindings, which assign an unscheduled pod to a node. */
-export async function bindPod(registry: Registry, subject: Subject, request: CoreRequest): Promise<CoreResponse> {
+export async function bindPod(registry: Registry, scope: RequestScope, request: CoreRequest): Promise<CoreResponse> {
   const options = writeOptions(request.query, "CreateOptions", request.userAgent);
   const { object: binding } = checkObject(bindingKind, request.body);
   const name = request.name ?? binding.metadata?.name ?? "";
@@ -24,13 +24,13 @@ export async function bindPod(registry: Registry, subject: Subject, request: Cor
   const errors = bindingKind.validate?.(binding, { nowMs: registry.clock.now() }) ?? [];
   if (errors.length > 0) throw invalid(bindingKind, name, errors);
   const admissionFields = { name, subresource: "binding", body: binding, dryRun: options.dryRun };
-  await admitSubresource(registry, subject, admissionFields, "CREATE", bindingKind);
-  await updateObject(registry, subject, {
+  await admitSubresource(registry, scope, admissionFields, "CREATE", bindingKind);
+  await updateObject(registry, scope, {
     name,
     subresource: "binding",
     dryRun: options.dryRun,
     part: "exact",
-    admitted: true,
+    skipsAdmission: true,
     warnings: [],
     desiredFrom: (old) => bindToNode(old, binding.metadata, node, rfc3339(registry.clock.now())),
   });

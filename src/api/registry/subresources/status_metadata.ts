@@ -10,24 +10,24 @@ type MetadataField = (typeof writableMetadata)[number];
 
 interface StatusMetadataRule {
   /** Fields that keep their stored value regardless of the request. */
-  readonly reset: readonly MetadataField[];
-  /** Fields that are not attributed to the writer in managedFields. For a few kinds this differs from `reset`. */
-  readonly unowned: readonly MetadataField[];
+  readonly resetFields: readonly MetadataField[];
+  /** Fields that are not attributed to the writer in managedFields. For a few kinds this differs from `resetFields`. */
+  readonly unownedFields: readonly MetadataField[];
 }
 
-const changesAll: StatusMetadataRule = { reset: [], unowned: [] };
-const changesNone: StatusMetadataRule = { reset: writableMetadata, unowned: writableMetadata };
+const changesAll: StatusMetadataRule = { resetFields: [], unownedFields: [] };
+const changesNone: StatusMetadataRule = { resetFields: writableMetadata, unownedFields: writableMetadata };
 /** The write changes no metadata, but managedFields still attributes the fields to the writer. */
-const changesNoneButOwns: StatusMetadataRule = { reset: writableMetadata, unowned: [] };
+const changesNoneButOwns: StatusMetadataRule = { resetFields: writableMetadata, unownedFields: [] };
 
 /**
  * The kinds with special rules, by "PLURAL.GROUP". For every other built-in kind, a status write can change all four
  * fields.
  */
 const exceptions: ReadonlyMap<string, StatusMetadataRule> = new Map([
-  ["pods.", { reset: ["ownerReferences"], unowned: ["ownerReferences"] }],
-  ["deployments.apps", { reset: ["labels"], unowned: ["labels"] }],
-  ["customresourcedefinitions.apiextensions.k8s.io", { reset: [], unowned: writableMetadata }],
+  ["pods.", { resetFields: ["ownerReferences"], unownedFields: ["ownerReferences"] }],
+  ["deployments.apps", { resetFields: ["labels"], unownedFields: ["labels"] }],
+  ["customresourcedefinitions.apiextensions.k8s.io", { resetFields: [], unownedFields: writableMetadata }],
   ["apiservices.apiregistration.k8s.io", changesNone],
   ["flowschemas.flowcontrol.apiserver.k8s.io", changesNone],
   ["prioritylevelconfigurations.flowcontrol.apiserver.k8s.io", changesNone],

@@ -8,7 +8,7 @@ import {
 } from "../../admission/admission.ts";
 import type { CoreRequest } from "../../core.ts";
 import type { ApiObject } from "../object.ts";
-import type { Registry, Subject } from "../registry.ts";
+import type { Registry, RequestScope } from "../registry.ts";
 
 /**
  * Runs admission for a subresource body that has a separate kind, such as a Binding, an Eviction or PodExecOptions.
@@ -16,13 +16,13 @@ import type { Registry, Subject } from "../registry.ts";
  */
 export async function admitSubresource(
   registry: Registry,
-  subject: Subject,
+  scope: RequestScope,
   request: Pick<CoreRequest, "name" | "subresource" | "body"> & { readonly dryRun?: boolean },
   operation: "CREATE" | "CONNECT",
   objectKind: GroupVersionKind,
   warnings: string[] = [],
 ): Promise<ApiObject> {
-  const { kind } = subject;
+  const { kind } = scope;
   const { group, version } = objectKind;
   const body = isRecord(request.body) ? request.body : {};
   const object: ApiObject = {
@@ -31,7 +31,7 @@ export async function admitSubresource(
     kind: objectKind.kind,
     metadata: isRecord(body.metadata) ? body.metadata : {},
   };
-  const admission: AdmissionRequest = admissionRequest(subject, {
+  const admission: AdmissionRequest = admissionRequest(scope, {
     kind,
     operation,
     subresource: request.subresource,

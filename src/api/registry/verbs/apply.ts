@@ -19,7 +19,7 @@ import { ConfigurationError } from "../../fields/configuration.ts";
 import { difference, emptySet, type FieldSet, isEmptySet, leafMember, pathsOf } from "../../fields/field_set.ts";
 import { isSameManager, type Manager, type ManagerEntry, readEntries, writeEntries } from "../../fields/managers.ts";
 import { type ApiObject, copyJson, type Fields, type StoredObject, setField } from "../object.ts";
-import type { Registry, Subject } from "../registry.ts";
+import type { Registry, RequestScope } from "../registry.ts";
 import { statusMetadataRule } from "../subresources/status_metadata.ts";
 import { createObject } from "./create.ts";
 import { checkBody } from "./incoming.ts";
@@ -33,19 +33,19 @@ interface ApplyScope {
   /** The part of the object that the request can change. */
   readonly part: "main" | "status";
   /** Discards the changes that the subresource does not allow. */
-  readonly limit?: ((old: StoredObject, desired: ApiObject) => ApiObject) | undefined;
+  readonly restrict?: ((old: StoredObject, desired: ApiObject) => ApiObject) | undefined;
   readonly view?: AdmissionView;
 }
 
 /** Handles a PATCH of type application/apply-patch+yaml. */
 export async function applyConfiguration(
   registry: Registry,
-  subject: Subject,
+  scope: RequestScope,
   request: CoreRequest,
   warnings: string[],
-  { part, limit = (_, desired) => desired, view }: ApplyScope,
+  { part, restrict = (_, desired) => desired, view }: ApplyScope,
 ): Promise<{ readonly object: StoredObject; readonly created: boolean }> {
-  const { kind } = subject;
+  const { kind } = scope;
   const { name = "", query, subresource } = request;
   const options = writeOptions(query, "PatchOptions", undefined);
   const manager = query.fieldManager ?? "";
@@ -56,15 +56,15 @@ export async function applyConfiguration(
   const config = parseConfiguration(kind, request, options.fieldValidation, warnings);
   const applyRequest: ObjectApplyRequest = {
     versions: versionsOf(registry, kind),
-    by: { manager, operation: "Apply", apiVersion: kind.apiVersion, subresource },
+    applier: { manager, operation: "Apply", apiVersion: kind.apiVersion, subresource },
     config,
     force: isTrue(query.force),
-    ignored: ignoredFields(kind, part),
+    ignoredFields: ignoredFieldsOf(kind, part),
     time: rfc3339(registry.clock.now()),
   };
   for (;;) {
     try {
-      const { object } = await updateObject(registry, subject, {
+      const { object } = await updateObject(registry, scope, {
         name,
         subresource,
         dryRun: options.dryRun,
@@ -75,9 +75,14 @@ export async function applyConfiguration(
         warnings,
         desiredFrom: async (old) => {
           const applied = await applyToStored(kind, applyRequest, old);
-          const desired = limit(old, applied);
+          const desired = restrict(old, applied);
           if (desired !== applied)
-            desired.metadata.managedFields = managedFieldsWithoutDiscarded(kind, applyRequest.by, applied, desired);
+            desired.metadata.managedFields = managedFieldsWithoutDiscarded(
+              kind,
+              applyRequest.applier,
+              applied,
+              desired,
+            );
           return desired;
         },
       });
@@ -86,7 +91,7 @@ export async function applyConfiguration(
       if (!isNotFound(error) || subresource !== undefined) throw error;
     }
     // The apply will create the object, but so far the client has been authorized only to patch.
-    const { identity, namespace } = subject;
+    const { identity, namespace } = scope;
     const { group, plural: resource } = kind;
     authorize(registry.authorizer, { identity, verb: "create", group, resource, namespace, name });
     const { uid } = config.metadata;
@@ -97,11 +102,11 @@ export async function applyConfiguration(
         `uid mismatch: the provided object specified uid ${uid}, and no existing object was found`,
       );
     try {
-      const { object, owned: managerEntries } = await apply(kind, applyRequest, { apiVersion: kind.apiVersion }, []);
+      const { object, managerEntries } = await apply(kind, applyRequest, { apiVersion: kind.apiVersion }, []);
       const body = checkBody(kind, copyJson(object), "Ignore", [], []);
       body.metadata.name = name;
       body.metadata.managedFields = writeEntries(managerEntries);
-      return { object: await createObject(registry, subject, body, options, warnings, true), created: true };
+      return { object: await createObject(registry, scope, body, options, warnings, true), created: true };
     } catch (error) {
       // Another request created the object concurrently, so retry as an update.
       if (!isAlreadyExists(error)) throw error;
@@ -142,7 +147,7 @@ function parseConfiguration(
     throw badRequest(`the configuration has kind ${JSON.stringify(bodyKind)}, but the request is for a ${kind.kind}`);
   if (isRecord(body.metadata) && (body.metadata.managedFields ?? undefined) !== undefined)
     throw badRequest("metadata.managedFields must be nil");
-  const { object, problems, dropped = [] } = checkObject(kind, body, { fillRequired: false });
+  const { object, problems, droppedFieldWarnings = [] } = checkObject(kind, body, { fillRequired: false });
   if (problems.length > 0) {
     const unknownFieldErrors = problems.map(
       (problem) => `.${/"(.*)"/.exec(problem)?.[1] ?? problem}: field not declared in schema`,
@@ -155,7 +160,7 @@ function parseConfiguration(
       `error strict decoding YAML: error converting YAML to JSON: ${yamlDuplicateKeyError(duplicateKeyProblems)}`,
     );
   if (mode === "Warn") warnings.push(...duplicateKeyProblems);
-  warnings.push(...dropped);
+  warnings.push(...droppedFieldWarnings);
   const metadata = { ...object.metadata };
   if (metadata.name !== undefined && metadata.name !== "" && metadata.name !== name)
     throw badRequest(`the name of the object (${metadata.name}) does not match the name on the URL (${name})`);
@@ -193,22 +198,22 @@ function keepNulls(checked: unknown, body: unknown): void {
  * Returns the fields that this request cannot change. The applier does not own them, even if its configuration sets
  * them.
  */
-function ignoredFields(kind: AnyKind, part: "main" | "status"): FieldSet {
+function ignoredFieldsOf(kind: AnyKind, part: "main" | "status"): FieldSet {
   if (part === "main") return kind.status ? statusField : emptySet;
   const ignored: Record<string, FieldSet> = {};
   for (const field of Object.keys(kind.schema.fields))
     if (field !== "status" && field !== "metadata") ignored[`f:${field}`] = leafMember;
-  const unownedMetadata = ["generateName", ...statusMetadataRule(kind).unowned];
+  const unownedMetadata = ["generateName", ...statusMetadataRule(kind).unownedFields];
   return { ...ignored, "f:metadata": Object.fromEntries(unownedMetadata.map((field) => [`f:${field}`, leafMember])) };
 }
 
 async function applyToStored(kind: AnyKind, applyRequest: ObjectApplyRequest, old: StoredObject): Promise<ApiObject> {
-  const { by, config, ignored, time } = applyRequest;
+  const { applier, config, ignoredFields, time } = applyRequest;
   let managerEntries: readonly ManagerEntry[] = readEntries(entriesOf(old)) ?? [];
   if (managerEntries.length === 0) {
     // No managers are recorded, so a placeholder manager owns the existing fields.
-    const placeholderManager: Manager = { ...by, manager: "before-first-apply", operation: "Update" };
-    managerEntries = ownedByCreator(kind, old, placeholderManager, ignored, time);
+    const placeholderManager: Manager = { ...applier, manager: "before-first-apply", operation: "Update" };
+    managerEntries = ownedByCreator(kind, old, placeholderManager, ignoredFields, time);
   }
   const { managedFields: _, ...metadata } = old.metadata;
   const live = { ...old, metadata };
@@ -219,13 +224,13 @@ async function applyToStored(kind: AnyKind, applyRequest: ObjectApplyRequest, ol
     if (!(error instanceof ApplyConflict)) throw error;
     // Fields from kubectl's client-side apply do not conflict with kubectl's server-side apply.
     const conflicts =
-      by.manager === "kubectl" ? conflictsNotInLastApplied(kind, live, error.conflicts) : error.conflicts;
+      applier.manager === "kubectl" ? conflictsNotInLastApplied(kind, live, error.conflicts) : error.conflicts;
     if (conflicts.length > 0) throw conflictStatus(conflicts);
     result = await apply(kind, { ...applyRequest, force: true }, live, managerEntries);
   }
   const object = checkBody(kind, copyJson(result.object), "Ignore", [], []);
-  if (by.manager === "kubectl") updateLastApplied(object, config);
-  object.metadata.managedFields = writeEntries(result.owned);
+  if (applier.manager === "kubectl") updateLastApplied(object, config);
+  object.metadata.managedFields = writeEntries(result.managerEntries);
   // The configuration's resourceVersion, if any, is a precondition.
   object.metadata.resourceVersion = config.metadata.resourceVersion;
   return object;

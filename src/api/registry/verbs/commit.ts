@@ -1,7 +1,7 @@
 import type { AnyKind } from "../../../kinds/kind.ts";
-import type { Charge } from "../quota_ledger.ts";
+import type { QuotaChange } from "../quota_ledger.ts";
 import type { Registry } from "../registry.ts";
-import { type Entry, isStoreError, type ObjectChange, type Outcome } from "../storage/object_storage.ts";
+import { type CommitResult, type Entry, isStoreError, type ObjectChange } from "../storage/object_storage.ts";
 import { convertEntry, convertToStorageVersion } from "../versions.ts";
 
 /** Reads the object stored under `key`, converted to the API version of `kind`. */
@@ -11,28 +11,28 @@ export async function findObject(registry: Registry, kind: AnyKind, key: string)
 }
 
 /** Writes an object and updates quota usage. Throws Forbidden if a quota does not allow the write. */
-export function commitObject(registry: Registry, kind: AnyKind, change: Charge): Promise<Outcome> {
+export function commitObject(registry: Registry, kind: AnyKind, change: QuotaChange): Promise<CommitResult> {
   return registry.quotas.commit(kind, change, (chargedChange) => commitVersion(registry, kind, chargedChange));
 }
 
 /** Writes the object in its storage version, and converts the outcome back to the version of `kind`. */
-async function commitVersion(registry: Registry, kind: AnyKind, change: ObjectChange): Promise<Outcome> {
+async function commitVersion(registry: Registry, kind: AnyKind, change: ObjectChange): Promise<CommitResult> {
   if (kind.versions === undefined) return commitStored(registry, kind, change);
   const stored = change.put && (await convertToStorageVersion(kind, change.put));
   const outcome = await commitStored(registry, kind, { ...change, ...(stored ? { put: stored } : {}) });
-  if (outcome.done) return { ...outcome, entry: outcome.entry && (await convertEntry(kind, outcome.entry)) };
-  return { ...outcome, present: outcome.present && (await convertEntry(kind, outcome.present)) };
+  if (outcome.isCommitted) return { ...outcome, entry: outcome.entry && (await convertEntry(kind, outcome.entry)) };
+  return { ...outcome, currentEntry: outcome.currentEntry && (await convertEntry(kind, outcome.currentEntry)) };
 }
 
-async function commitStored(registry: Registry, kind: AnyKind, change: ObjectChange): Promise<Outcome> {
+async function commitStored(registry: Registry, kind: AnyKind, change: ObjectChange): Promise<CommitResult> {
   const { timeToLiveSeconds } = kind;
   if (timeToLiveSeconds === undefined || change.put === undefined) return registry.storage.commit(change);
-  const lease = await registry.expiry.lease(timeToLiveSeconds);
+  const lease = await registry.ttlLeases.lease(timeToLiveSeconds);
   try {
     return await registry.storage.commit({ ...change, lease });
   } catch (error) {
     if (!isStoreError(error, "LeaseNotFound")) throw error;
-    await registry.expiry.forget(timeToLiveSeconds, lease);
-    return registry.storage.commit({ ...change, lease: await registry.expiry.lease(timeToLiveSeconds) });
+    await registry.ttlLeases.invalidate(timeToLiveSeconds, lease);
+    return registry.storage.commit({ ...change, lease: await registry.ttlLeases.lease(timeToLiveSeconds) });
   }
 }

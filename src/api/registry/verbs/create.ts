@@ -5,7 +5,7 @@ import { metadataWarnings, validateMetadata } from "../../../kinds/meta/metadata
 import { alreadyExists, fieldErrors, invalid, StatusError } from "../../../kinds/meta/status_error.ts";
 import { admissionRequest, mutate, validate } from "../../admission/admission.ts";
 import { type ApiObject, copyJson, deepFreeze, type StoredObject } from "../object.ts";
-import { allocatorFor, type Registry, type Subject } from "../registry.ts";
+import { allocatorFor, type Registry, type RequestScope } from "../registry.ts";
 import { objectKey } from "../storage/keys.ts";
 import { commitObject } from "./commit.ts";
 import { ensureSpecAndStatus, resolveNamespace } from "./incoming.ts";
@@ -24,13 +24,13 @@ const resourcesKeepingStatus: readonly string[] = ["nodes"];
 /** Stores a new object. Throws AlreadyExists, Invalid, Forbidden, or an admission error. */
 export async function createObject(
   registry: Registry,
-  subject: Subject,
+  scope: RequestScope,
   body: ApiObject,
   options: WriteOptions,
   warnings: string[],
   setsManagedFields = false,
 ): Promise<StoredObject> {
-  const { kind, namespace } = subject;
+  const { kind, namespace } = scope;
   const { metadata } = body;
   // A dry run may have a resourceVersion, because clients send objects that they have read.
   if (metadata.resourceVersion !== undefined && metadata.resourceVersion !== "" && !options.dryRun)
@@ -59,7 +59,7 @@ export async function createObject(
     // If values such as a ClusterIP must be allocated, work on a copy of the body. If a concurrent request takes the
     // same value, the retry then starts from the unset fields again and picks new values.
     const object = allocator ? copyJson(body) : body;
-    const admission = admissionRequest(subject, {
+    const admission = admissionRequest(scope, {
       kind,
       operation: "CREATE",
       subresource: undefined,
@@ -100,15 +100,15 @@ export async function createObject(
       expectedModRevision: 0,
       old: undefined,
       put: object,
-      compare: [...admission.conditions, ...(plan?.compare ?? [])],
-      also: plan?.also ?? [],
+      compare: [...admission.storeComparisons, ...(plan?.compare ?? [])],
+      extraOperations: plan?.extraOperations ?? [],
     });
     // A successful put always returns an entry.
-    if (outcome.done && outcome.entry) {
-      registry.renewals.recordPersisted(outcome.entry);
+    if (outcome.isCommitted && outcome.entry) {
+      registry.leaseRenewals.recordPersisted(outcome.entry);
       return outcome.entry.object;
     }
-    if (!outcome.done && outcome.present) {
+    if (!outcome.isCommitted && outcome.currentEntry) {
       if (generateName === "" || attempt >= maxAttempts) throw alreadyExists(kind, object.metadata.name ?? "");
       assignGeneratedName();
     } else if (attempt >= maxAttempts)

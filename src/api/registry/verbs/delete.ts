@@ -16,7 +16,7 @@ import {
 import { isRecord } from "../../../lib/record.ts";
 import { admissionRequest, validate } from "../../admission/admission.ts";
 import { type ApiObject, deepFreeze, draftOf, equalJson, type StoredObject } from "../object.ts";
-import { allocatorFor, type Registry, type Subject } from "../registry.ts";
+import { allocatorFor, type Registry, type RequestScope } from "../registry.ts";
 import { objectKey } from "../storage/keys.ts";
 import { commitObject, findObject } from "./commit.ts";
 import { isTrue, type Query } from "./query.ts";
@@ -33,11 +33,11 @@ export interface DeleteRequest {
 
 export interface DeleteResult {
   /**
-   * If `gone` is true, the object's last state, with the resourceVersion of the deletion. Otherwise the object's
+   * If `isRemoved` is true, the object's last state, with the resourceVersion of the deletion. Otherwise the object's
    * current state, as it waits for its grace period or finalizers.
    */
   readonly object: StoredObject;
-  readonly gone: boolean;
+  readonly isRemoved: boolean;
 }
 
 const maxAttempts = 50;
@@ -103,23 +103,23 @@ function numberOf(text: string | undefined): number | undefined {
 
 /**
  * Deletes the object, or marks it for deletion if it has a grace period or finalizers. Throws NotFound, Forbidden, or
- * Conflict if a precondition fails. Set `admitted` to skip admission if the deletion is part of an eviction that was
+ * Conflict if a precondition fails. Set `skipsAdmission` to skip admission if the deletion is part of an eviction that was
  * already admitted.
  */
 export async function deleteObject(
   registry: Registry,
-  subject: Subject,
+  scope: RequestScope,
   name: string,
   deleteRequest: DeleteRequest,
-  admitted = false,
+  skipsAdmission = false,
 ): Promise<DeleteResult> {
-  const { kind, namespace } = subject;
+  const { kind, namespace } = scope;
   const key = objectKey(kind, namespace, name);
   let stored = await findObject(registry, kind, key);
   for (let attempt = 1; ; attempt++) {
     if (stored === undefined) throw notFound(kind, name);
-    const old = registry.renewals.current(stored).object;
-    checkPreconditions(subject, name, deleteRequest, old);
+    const old = registry.leaseRenewals.withRenewal(stored).object;
+    checkPreconditions(scope, name, deleteRequest, old);
     const forbiddenReason = kind.deleteForbiddenReason?.(old);
     if (forbiddenReason !== undefined)
       throw new StatusError(403, "Forbidden", `${qualifiedResource(kind)} "${name}" is forbidden: ${forbiddenReason}`, {
@@ -127,7 +127,7 @@ export async function deleteObject(
         group: kind.group,
         kind: kind.plural,
       });
-    const admission = admissionRequest(subject, {
+    const admission = admissionRequest(scope, {
       kind,
       operation: "DELETE",
       subresource: undefined,
@@ -137,34 +137,34 @@ export async function deleteObject(
       object: undefined,
       old,
     });
-    if (!admitted) await validate(registry.admission, admission);
-    const markedObject = markForDeletion(registry, subject, deleteRequest, old);
-    const gone = markedObject === undefined || completesDeletion(kind, markedObject);
-    if (!gone && equalJson(markedObject, old)) return { object: old, gone: false };
+    if (!skipsAdmission) await validate(registry.admission, admission);
+    const markedObject = markForDeletion(registry, scope, deleteRequest, old);
+    const isRemoved = markedObject === undefined || completesDeletion(kind, markedObject);
+    if (!isRemoved && equalJson(markedObject, old)) return { object: old, isRemoved: false };
     // Safe cast: the identity fields were copied from the stored object.
     const result = markedObject as StoredObject | undefined;
-    if (deleteRequest.dryRun) return { object: deepFreeze(result ?? old), gone };
+    if (deleteRequest.dryRun) return { object: deepFreeze(result ?? old), isRemoved };
 
-    const plan = await allocatorFor(registry, kind)?.plan(gone ? undefined : markedObject, old);
+    const plan = await allocatorFor(registry, kind)?.plan(isRemoved ? undefined : markedObject, old);
     const outcome = await commitObject(registry, kind, {
       key,
       expectedModRevision: stored.modRevision,
       old,
-      ...(gone || markedObject === undefined ? {} : { put: markedObject }),
-      compare: [...admission.conditions, ...(plan?.compare ?? [])],
-      also: plan?.also ?? [],
+      ...(isRemoved || markedObject === undefined ? {} : { put: markedObject }),
+      compare: [...admission.storeComparisons, ...(plan?.compare ?? [])],
+      extraOperations: plan?.extraOperations ?? [],
     });
-    if (outcome.done) {
+    if (outcome.isCommitted) {
       if (outcome.entry) {
-        registry.renewals.recordPersisted(outcome.entry);
-        return { object: outcome.entry.object, gone: false };
+        registry.leaseRenewals.recordPersisted(outcome.entry);
+        return { object: outcome.entry.object, isRemoved: false };
       }
-      registry.renewals.forget(key);
+      registry.leaseRenewals.remove(key);
       const last = result ?? old;
       const metadata = { ...last.metadata, resourceVersion: String(outcome.revision) };
-      return { object: deepFreeze({ ...last, metadata }), gone: true };
+      return { object: deepFreeze({ ...last, metadata }), isRemoved: true };
     }
-    stored = outcome.present;
+    stored = outcome.currentEntry;
     if (attempt >= maxAttempts)
       throw conflict(kind, name, `the object was modified concurrently ${maxAttempts} times; please try again`);
   }
@@ -180,7 +180,12 @@ function admissionDeleteOptions({
   return { ...deleteRequest, preconditions, ...(dryRun ? { dryRun: ["All"] } : {}) };
 }
 
-function checkPreconditions({ kind }: Subject, name: string, deleteRequest: DeleteRequest, old: StoredObject): void {
+function checkPreconditions(
+  { kind }: RequestScope,
+  name: string,
+  deleteRequest: DeleteRequest,
+  old: StoredObject,
+): void {
   const { uid, resourceVersion } = deleteRequest;
   const { metadata } = old;
   if (uid !== undefined && uid !== metadata.uid)
@@ -196,7 +201,7 @@ function checkPreconditions({ kind }: Subject, name: string, deleteRequest: Dele
 /** Returns the object marked for deletion, or undefined if it can be deleted immediately. */
 function markForDeletion(
   registry: Registry,
-  { kind }: Subject,
+  { kind }: RequestScope,
   deleteRequest: DeleteRequest,
   old: StoredObject,
 ): ApiObject | undefined {

@@ -6,7 +6,7 @@ import { isRecord } from "../../../lib/record.ts";
 import type { CoreRequest, CoreResponse } from "../../core.ts";
 import { readComponentStatus } from "../component_status.ts";
 import { type ApiObject, copyJson, deepFreeze, draftOf, type StoredObject } from "../object.ts";
-import type { Registry, Subject } from "../registry.ts";
+import type { Registry, RequestScope } from "../registry.ts";
 import { isResourceUsage, readResourceUsage } from "../resource_usage.ts";
 import { withApproval, withCertificate } from "../subresources/certificate_status.ts";
 import { evictPod } from "../subresources/eviction.ts";
@@ -18,32 +18,32 @@ import { type DeleteRequest, deleteObject, parseDeleteOptions } from "./delete.t
 import { checkBody } from "./incoming.ts";
 import { applyPatch, type Patch, patchedObject } from "./patch.ts";
 import { type WriteOptions, writeOptions } from "./query.ts";
-import { getObject, listByPages, listObjects } from "./read.ts";
+import { getObject, listObjects, listWithStreaming } from "./read.ts";
 import { successStatus } from "./success.ts";
 import { copyPreconditions, type UpdateRequest, updateObject } from "./update.ts";
 
 /** Executes an authorized request. Throws StatusError or StoreError. */
-export function dispatch(registry: Registry, subject: Subject, request: CoreRequest): Promise<CoreResponse> {
-  const { kind } = subject;
+export function dispatch(registry: Registry, scope: RequestScope, request: CoreRequest): Promise<CoreResponse> {
+  const { kind } = scope;
   if (request.verb === "create") {
     const procedureKey = `${kind.plural}.${kind.group}${request.subresource === undefined ? "" : `/${request.subresource}`}`;
     const procedure = registry.procedures.get(procedureKey);
-    if (procedure) return procedureResponse(procedure(registry, subject, request));
+    if (procedure) return procedureResponse(procedure(registry, scope, request));
   }
   const { builtIn } = kind.custom ?? {};
   const isWrite = request.verb === "create" || request.verb === "update" || request.verb === "patch";
-  if (builtIn && isWrite) return builtIn.prepareValidation().then(() => handleResource(registry, subject, request));
-  return handleResource(registry, subject, request);
+  if (builtIn && isWrite) return builtIn.prepareValidation().then(() => handleResource(registry, scope, request));
+  return handleResource(registry, scope, request);
 }
 
-function handleResource(registry: Registry, subject: Subject, request: CoreRequest): Promise<CoreResponse> {
-  const { kind } = subject;
+function handleResource(registry: Registry, scope: RequestScope, request: CoreRequest): Promise<CoreResponse> {
+  const { kind } = scope;
   const call: Call = {
     registry,
-    subject,
+    scope,
     request,
     name: request.name ?? "",
-    warnings: kind.deprecation ? [kind.deprecation] : [],
+    warnings: kind.deprecationWarning ? [kind.deprecationWarning] : [],
   };
   if (request.subresource !== undefined) return handleSubresource(call, request.subresource);
   if (kind.verbs && !kind.verbs.includes(request.verb)) throw methodNotAllowed();
@@ -56,52 +56,52 @@ async function procedureResponse(procedure: Promise<object>): Promise<CoreRespon
 
 interface Call {
   readonly registry: Registry;
-  readonly subject: Subject;
+  readonly scope: RequestScope;
   readonly request: CoreRequest;
   readonly name: string;
   readonly warnings: string[];
 }
 
 async function handleMainResource(call: Call): Promise<CoreResponse> {
-  const { registry, subject, request, name, warnings } = call;
-  const { kind } = subject;
+  const { registry, scope, request, name, warnings } = call;
+  const { kind } = scope;
   if (kind.group === "" && kind.plural === "componentstatuses")
-    return respond(call, await readComponentStatus(registry, subject, request.name));
-  if (isResourceUsage(kind)) return respond(call, await readResourceUsage(registry, subject, request));
+    return respond(call, await readComponentStatus(registry, scope, request.name));
+  if (isResourceUsage(kind)) return respond(call, await readResourceUsage(registry, scope, request));
   switch (request.verb) {
     case "get":
-      return respond(call, await getObject(registry, subject, name, request.query));
+      return respond(call, await getObject(registry, scope, name, request.query));
     case "list": {
-      if (request.byPages !== true) return respond(call, await listObjects(registry, subject, request.query));
-      const { list, rest } = await listByPages(registry, subject, request.query);
-      return { ...respond(call, list), ...(rest ? { rest } : {}) };
+      if (request.allowsStreaming !== true) return respond(call, await listObjects(registry, scope, request.query));
+      const { list, remainingPages } = await listWithStreaming(registry, scope, request.query);
+      return { ...respond(call, list), ...(remainingPages ? { remainingPages } : {}) };
     }
     case "create": {
-      if (kind.group === "" && kind.plural === "bindings") return bindPod(registry, podsOf(registry, subject), request);
-      if (kind.namespaced && subject.namespace === undefined)
+      if (kind.group === "" && kind.plural === "bindings") return bindPod(registry, podsOf(registry, scope), request);
+      if (kind.namespaced && scope.namespace === undefined)
         throw badRequest("an empty namespace may not be set during creation");
       const options = writeOptions(request.query, "CreateOptions", request.userAgent);
       const body = bodyOf(call, options);
-      return respond(call, await createObject(registry, subject, body, options, warnings), 201);
+      return respond(call, await createObject(registry, scope, body, options, warnings), 201);
     }
     case "update":
     case "patch":
       if (isApply(request)) return apply(call, "main");
       return respond(call, await updateOrPatch(call, "main"));
     case "delete": {
-      const deletion = await deleteObject(registry, subject, name, deleteRequestOf(call));
-      if (!deletion.gone || kind.deleteShowsObject) return respond(call, deletion.object);
+      const deletion = await deleteObject(registry, scope, name, deleteRequestOf(call));
+      if (!deletion.isRemoved || kind.returnsDeletedObject) return respond(call, deletion.object);
       const group = kind.group === "" ? {} : { group: kind.group };
       return respond(call, successStatus({ name, ...group, kind: kind.plural, uid: deletion.object.metadata.uid }));
     }
     case "deletecollection":
-      return respond(call, await removeCollection(call));
+      return respond(call, await deleteCollection(call));
   }
 }
 
 function handleSubresource(call: Call, subresource: string): Promise<CoreResponse> {
-  const { registry, subject, request } = call;
-  const { kind } = subject;
+  const { registry, scope, request } = call;
+  const { kind } = scope;
   const { verb } = request;
   const subresourceKey = `${kind.plural}.${kind.group}/${subresource}`;
   const csrResource = "certificatesigningrequests.certificates.k8s.io";
@@ -114,8 +114,8 @@ function handleSubresource(call: Call, subresource: string): Promise<CoreRespons
   if (subresourceKey === "pods./resize") return handlePartialUpdate(call, "main", withResources);
   if (subresourceKey === "namespaces./finalize" && verb === "update")
     return handlePartialUpdate(call, "exact", withFinalizers);
-  if (subresourceKey === "pods./binding" && verb === "create") return bindPod(registry, subject, request);
-  if (subresourceKey === "pods./eviction" && verb === "create") return evictPod(registry, subject, request);
+  if (subresourceKey === "pods./binding" && verb === "create") return bindPod(registry, scope, request);
+  if (subresourceKey === "pods./eviction" && verb === "create") return evictPod(registry, scope, request);
   if (kind.subresources?.some(({ name }) => name === subresource)) throw methodNotAllowed();
   throw unknownResource();
 }
@@ -129,8 +129,8 @@ async function handlePartialUpdate(
   part: UpdateRequest["part"],
   restrict: (old: StoredObject, desired: ApiObject) => ApiObject,
 ): Promise<CoreResponse> {
-  const { registry, subject, request, name } = call;
-  if (request.verb === "get") return respond(call, await getObject(registry, subject, name, request.query));
+  const { registry, scope, request, name } = call;
+  if (request.verb === "get") return respond(call, await getObject(registry, scope, name, request.query));
   if (request.verb !== "update" && request.verb !== "patch") throw methodNotAllowed();
   if (part !== "exact" && isApply(request)) return apply(call, part, restrict);
   return respond(call, await updateOrPatch(call, part, restrict));
@@ -145,8 +145,8 @@ async function apply(
   part: "main" | "status",
   restrict?: (old: StoredObject, desired: ApiObject) => ApiObject,
 ): Promise<CoreResponse> {
-  const { registry, subject, request, warnings } = call;
-  const { object, created } = await applyConfiguration(registry, subject, request, warnings, { part, limit: restrict });
+  const { registry, scope, request, warnings } = call;
+  const { object, created } = await applyConfiguration(registry, scope, request, warnings, { part, restrict });
   return respond(call, object, created ? 201 : 200);
 }
 
@@ -155,7 +155,7 @@ async function updateOrPatch(
   part: UpdateRequest["part"],
   restrict: (old: StoredObject, desired: ApiObject) => ApiObject = (_, desired) => desired,
 ): Promise<StoredObject> {
-  const { registry, subject, request, name, warnings } = call;
+  const { registry, scope, request, name, warnings } = call;
   const options = writeOptions(request.query, optionsKind(request), request.userAgent);
   const { subresource } = request;
   const manager = { name: options.fieldManager, subresource };
@@ -163,32 +163,32 @@ async function updateOrPatch(
   let desiredFrom: UpdateRequest["desiredFrom"];
   if (request.verb === "patch") {
     const patch = patchOf(request, options);
-    desiredFrom = (old) => restrict(old, patchedObject(subject.kind, old, patch, warnings));
+    desiredFrom = (old) => restrict(old, patchedObject(scope.kind, old, patch, warnings));
   } else {
     const body = bodyOf(call, options);
     // Copy the body for each attempt, because the update mutates it.
     desiredFrom = (old) => restrict(old, copyJson(body));
   }
-  return (await updateObject(registry, subject, { ...common, desiredFrom })).object;
+  return (await updateObject(registry, scope, { ...common, desiredFrom })).object;
 }
 
 async function handleScale(call: Call, access: NonNullable<AnyKind["scale"]>): Promise<CoreResponse> {
-  const { registry, subject, request, name, warnings } = call;
+  const { registry, scope, request, name, warnings } = call;
   if (request.verb === "get")
-    return respond(call, scaleOf(access, await getObject(registry, subject, name, request.query)));
+    return respond(call, scaleOf(access, await getObject(registry, scope, name, request.query)));
   if (request.verb !== "update" && request.verb !== "patch") throw methodNotAllowed();
   if (isApply(request)) {
-    const body = scaleConfiguration(subject.kind, access, request.body);
-    const { object } = await applyConfiguration(registry, subject, { ...request, body }, warnings, {
+    const body = scaleConfiguration(scope.kind, access, request.body);
+    const { object } = await applyConfiguration(registry, scope, { ...request, body }, warnings, {
       part: "main",
-      limit: withStoredMetadata,
+      restrict: withStoredMetadata,
       view: scaleView(access),
     });
     return respond(call, scaleOf(access, object));
   }
   const options = writeOptions(request.query, optionsKind(request), request.userAgent);
   const patch = patchOf(request, options);
-  const { object } = await updateObject(registry, subject, {
+  const { object } = await updateObject(registry, scope, {
     name,
     subresource: "scale",
     dryRun: options.dryRun,
@@ -207,20 +207,20 @@ async function handleScale(call: Call, access: NonNullable<AnyKind["scale"]>): P
   return respond(call, scaleOf(access, object));
 }
 
-function deleteRequestOf({ subject, request, warnings }: Call): DeleteRequest {
+function deleteRequestOf({ scope, request, warnings }: Call): DeleteRequest {
   const deleteRequest = parseDeleteOptions(request.body, request.query);
-  const { orphanByDefaultWarning: orphanWarning } = subject.kind;
+  const { orphanByDefaultWarning: orphanWarning } = scope.kind;
   if (orphanWarning && deleteRequest.propagationPolicy === undefined) warnings.push(orphanWarning);
   return deleteRequest;
 }
 
-async function removeCollection(call: Call): Promise<unknown> {
-  const { registry, subject, request } = call;
+async function deleteCollection(call: Call): Promise<unknown> {
+  const { registry, scope, request } = call;
   const deleteRequest = deleteRequestOf(call);
-  const list = await listObjects(registry, subject, request.query);
+  const list = await listObjects(registry, scope, request.query);
   const items: StoredObject[] = [];
   for (const { metadata } of list.items) {
-    const itemSubject = { ...subject, namespace: subject.kind.namespaced ? metadata.namespace : undefined };
+    const itemSubject = { ...scope, namespace: scope.kind.namespaced ? metadata.namespace : undefined };
     try {
       items.push((await deleteObject(registry, itemSubject, metadata.name, deleteRequest)).object);
     } catch (error) {
@@ -236,8 +236,8 @@ function respond(call: Call, object: unknown, code = 200): CoreResponse {
   return { code, object, warnings: [...new Set(call.warnings)] };
 }
 
-function bodyOf({ subject, request, warnings }: Call, { fieldValidation }: WriteOptions): ApiObject {
-  return checkBody(subject.kind, request.body, fieldValidation, request.decodeProblems ?? [], warnings);
+function bodyOf({ scope, request, warnings }: Call, { fieldValidation }: WriteOptions): ApiObject {
+  return checkBody(scope.kind, request.body, fieldValidation, request.decodeProblems ?? [], warnings);
 }
 
 function patchOf(request: CoreRequest, { fieldValidation }: WriteOptions): Patch {
@@ -261,10 +261,10 @@ function withFinalizers(old: StoredObject, desired: ApiObject): ApiObject {
   return draft;
 }
 
-function podsOf(registry: Registry, subject: Subject): Subject {
+function podsOf(registry: Registry, scope: RequestScope): RequestScope {
   const kind = registry.kinds.byResource("", "v1", "pods");
   if (kind === undefined) throw unknownResource();
-  return { ...subject, kind };
+  return { ...scope, kind };
 }
 
 export function unknownResource(): StatusError {

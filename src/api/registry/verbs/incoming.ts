@@ -13,13 +13,13 @@ export function checkBody(
   decodeProblems: readonly string[],
   warnings: string[],
 ): ApiObject {
-  const { object, problems, dropped } = checkObject(kind, body);
+  const { object, problems, droppedFieldWarnings } = checkObject(kind, body);
   if (mode === "Strict" && decodeProblems.length + problems.length > 0)
     throw badRequest(
       `${kind.kind} in version "${kind.version}" cannot be handled as a ${kind.kind}: ${strictDecodingError(body, decodeProblems, problems)}`,
     );
   if (mode === "Warn") warnings.push(...decodeProblems, ...problems);
-  if (dropped) warnings.push(...dropped);
+  if (droppedFieldWarnings) warnings.push(...droppedFieldWarnings);
   return withMetadata(kind, object);
 }
 

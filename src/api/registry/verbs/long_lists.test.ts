@@ -62,8 +62,8 @@ class BusyClock extends ManualClock {
 
 test("a very long list is paged at one revision, despite concurrent deletions and compaction", async () => {
   const cluster = new TestCluster({ store });
-  const list = { ...cluster.request("list", "configmaps"), byPages: true };
-  const { object, rest } = await cluster.core.call(list);
+  const list = { ...cluster.request("list", "configmaps"), allowsStreaming: true };
+  const { object, remainingPages } = await cluster.core.call(list);
   const { core } = cluster;
   const selected = await core.call({ ...list, query: { labelSelector: "n=1999" } });
 
@@ -76,12 +76,12 @@ test("a very long list is paged at one revision, despite concurrent deletions an
   };
   collectNames(valueAt(object, "items"));
   expect(names.length).toBeLessThan(1000);
-  for await (const page of rest ?? []) collectNames(page);
+  for await (const page of remainingPages ?? []) collectNames(page);
   expect(names).toEqual(Array.from({ length: count }, (_, number) => nameOf(number)));
 
   names.length = 0;
   collectNames(valueAt(selected.object, "items"));
-  for await (const page of selected.rest ?? []) collectNames(page);
+  for await (const page of selected.remainingPages ?? []) collectNames(page);
   expect(names).toEqual(Array.from({ length: 10 }, (_, at) => nameOf(at * 2000 + 1999)));
   expect(await cluster.list("configmaps")).toHaveLength(count - 2);
 });

@@ -4,8 +4,8 @@ import type { ManagedFieldsEntry } from "../../../kinds/meta/meta.ts";
 import { changesOf } from "../../fields/changes.ts";
 import { difference, emptySet, type FieldSet, isEmptySet, setOf } from "../../fields/field_set.ts";
 import {
-  afterUpdate,
   changesByVersion,
+  entriesAfterUpdate,
   type Manager,
   type ManagerEntry,
   ownableChanges,
@@ -82,7 +82,7 @@ export async function managedFieldsAfterUpdate(
   const manager = updaterOf(kind, writer);
   // Most updates are status updates, which can change only status and metadata.
   const isStatus = writer.subresource === "status";
-  const unownedFields = Object.fromEntries(statusMetadataRule(kind).unowned.map((field) => [field, undefined]));
+  const unownedFields = Object.fromEntries(statusMetadataRule(kind).unownedFields.map((field) => [field, undefined]));
   const comparedPart = (object: ApiObject | StoredObject): Readonly<Fields> =>
     isStatus ? { metadata: { ...object.metadata, ...unownedFields }, status: object.status } : object;
   const changes = ownableChanges(changesOf(kind.schema, comparedPart(old), comparedPart(desired)));
@@ -90,7 +90,7 @@ export async function managedFieldsAfterUpdate(
     return isEdited ? writeEntries(entries) : storedEntries;
   const requestChanges = [kind.apiVersion, changes] as const;
   const allChanges = await changesByVersion(versionsOf(registry, kind), old, desired, requestChanges, entries);
-  return writeEntries(afterUpdate(entries, allChanges, manager, rfc3339(registry.clock.now())));
+  return writeEntries(entriesAfterUpdate(entries, allChanges, manager, rfc3339(registry.clock.now())));
 }
 
 function isReset(entries: readonly ManagedFieldsEntry[]): boolean {

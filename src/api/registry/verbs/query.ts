@@ -79,7 +79,7 @@ export interface Selection {
   /** Set if the field selector requires an exact name. */
   readonly name: string | undefined;
   /** True if there are no selectors, so that every object matches. */
-  readonly everything: boolean;
+  readonly matchesEverything: boolean;
   /** Set if the field selector requires a value of an indexable field. */
   readonly indexedTerm: IndexedTerm | undefined;
   matches(object: StoredObject): boolean;
@@ -96,7 +96,7 @@ export function selectionOf(kind: AnyKind, query: Query): Selection {
     const name = fields.find(({ field, operator }) => field === "metadata.name" && operator === "=")?.value;
     return {
       name,
-      everything: labels.length === 0 && fields.length === 0,
+      matchesEverything: labels.length === 0 && fields.length === 0,
       indexedTerm: indexedTermOf(kind, (field) => requiredFieldValue(fields, field)),
       matches: (object) => matchesLabels(object.metadata.labels) && matchesFields(object),
     };

@@ -2,7 +2,7 @@ import { describeError } from "../../../env/log.ts";
 import { type AnyKind, listKindOf } from "../../../kinds/kind.ts";
 import { badRequest, notFound } from "../../../kinds/meta/status_error.ts";
 import type { StoredObject } from "../object.ts";
-import type { Registry, Subject } from "../registry.ts";
+import type { Registry, RequestScope } from "../registry.ts";
 import { collectionPrefix, keyBytes, objectKey } from "../storage/keys.ts";
 import { type Entry, isStoreError } from "../storage/object_storage.ts";
 import { convertEntries, convertEntry } from "../versions.ts";
@@ -32,22 +32,22 @@ const minReadSize = 500;
 
 export async function getObject(
   registry: Registry,
-  subject: Subject,
+  scope: RequestScope,
   name: string,
   query: Query,
 ): Promise<StoredObject> {
-  const { kind, namespace } = subject;
+  const { kind, namespace } = scope;
   const minRevision = revisionOf(query.resourceVersion) ?? 0;
   const key = objectKey(kind, namespace, name);
   // resourceVersion=0 allows a stale read, which this server can serve without quorum.
   const { entry, revision } = await registry.storage.getAt(key, 0, query.resourceVersion === "0");
   if (minRevision > revision) throw resourceVersionTooLarge(minRevision, revision);
   if (entry === undefined) throw notFound(kind, name);
-  return registry.renewals.current(kind.versions ? await convertEntry(kind, entry) : entry).object;
+  return registry.leaseRenewals.withRenewal(kind.versions ? await convertEntry(kind, entry) : entry).object;
 }
 
-export async function listObjects(registry: Registry, subject: Subject, query: Query): Promise<ObjectList> {
-  return (await listByPages(registry, subject, query, Number.POSITIVE_INFINITY)).list;
+export async function listObjects(registry: Registry, scope: RequestScope, query: Query): Promise<ObjectList> {
+  return (await listWithStreaming(registry, scope, query, Number.POSITIVE_INFINITY)).list;
 }
 
 /**
@@ -59,27 +59,27 @@ const maxBufferedItems = 5000;
 interface PagedList {
   readonly list: ObjectList;
   /** The remaining items, at the same revision. */
-  readonly rest?: AsyncIterable<readonly StoredObject[]>;
+  readonly remainingPages?: AsyncIterable<readonly StoredObject[]>;
 }
 
 /**
  * Lists objects. If more than `maxBuffered` objects must be scanned, only the first page is in `list`, and the others
- * are streamed through `rest`. Kinds with several API versions are never streamed, because a conversion could fail
+ * are streamed through `remainingPages`. Kinds with several API versions are never streamed, because a conversion could fail
  * midway.
  */
-export async function listByPages(
+export async function listWithStreaming(
   registry: Registry,
-  subject: Subject,
+  scope: RequestScope,
   query: Query,
   maxBuffered = maxBufferedItems,
 ): Promise<PagedList> {
   const cursor = parseListCursor(query);
   if (isTokenExpired(cursor, registry.clock.now())) {
-    await advancePast(registry, cursor.revision);
+    await advanceRevisionPast(registry, cursor.revision);
     throw resourceVersionTooOld(cursor);
   }
   try {
-    return await listAt(registry, subject, query, cursor, maxBuffered);
+    return await listAt(registry, scope, query, cursor, maxBuffered);
   } catch (error) {
     if (isStoreError(error, "Compacted")) throw resourceVersionTooOld(cursor, error);
     if (isStoreError(error, "FutureRevision"))
@@ -95,7 +95,7 @@ const expiredListKey = keyBytes("/wherry/expired-list");
  * after its continue token expired always has a newer resourceVersion, because compaction is itself a write. This
  * function gives clients the same behavior on an idle store.
  */
-async function advancePast({ storage: { store }, log }: Registry, revision: number): Promise<void> {
+async function advanceRevisionPast({ storage: { store }, log }: Registry, revision: number): Promise<void> {
   if (store.status().revision !== revision) return;
   try {
     const put = { type: "put", key: expiredListKey, value: new Uint8Array(0) } as const;
@@ -107,12 +107,12 @@ async function advancePast({ storage: { store }, log }: Registry, revision: numb
 
 async function listAt(
   registry: Registry,
-  subject: Subject,
+  scope: RequestScope,
   query: Query,
   cursor: ListCursor,
   maxBuffered: number,
 ): Promise<PagedList> {
-  const { kind, namespace } = subject;
+  const { kind, namespace } = scope;
   const selection = selectionOf(kind, query);
   const limit = integerOf(query, "limit") ?? 0;
   if (limit < 0) throw badRequest(`limit: ${limit} is negative`);
@@ -131,7 +131,7 @@ async function listAt(
   }
 
   if (limit > 0) {
-    const { items, revision, ...more } = await listWithLimit(registry, subject, selection, cursor, limit);
+    const { items, revision, ...more } = await listWithLimit(registry, scope, selection, cursor, limit);
     return { list: listOf(items, revision, more) };
   }
 
@@ -151,7 +151,7 @@ async function listAt(
   const pages = matchingPages(registry, kind, scan.pages, selection);
   if (scan.count > maxBuffered && kind.versions === undefined) {
     const first = await pages.next();
-    return { list: listOf(first.done ? [] : first.value, scan.revision), rest: pages };
+    return { list: listOf(first.done ? [] : first.value, scan.revision), remainingPages: pages };
   }
   const items: StoredObject[] = [];
   for await (const page of pages) items.push(...page);
@@ -161,7 +161,7 @@ async function listAt(
 /** Returns the first `limit` matching objects, and a continue token if there may be more. */
 async function listWithLimit(
   registry: Registry,
-  { kind, namespace }: Subject,
+  { kind, namespace }: RequestScope,
   selection: Selection,
   cursor: ListCursor,
   limit: number,
@@ -171,7 +171,7 @@ async function listWithLimit(
   let { revision } = cursor;
   let from = prefix + cursor.start;
   while (true) {
-    const size = selection.everything ? limit : Math.max(limit, minReadSize);
+    const size = selection.matchesEverything ? limit : Math.max(limit, minReadSize);
     const page = await registry.storage.list(prefix, { from, revision, limit: size, serializable: cursor.allowsStale });
     revision = page.revision;
     const examinedCount = collect(await servedObjects(registry, kind, page.entries), selection, items, limit);
@@ -179,7 +179,7 @@ async function listWithLimit(
     if (last) from = `${last.key}\0`;
     if (!page.more && examinedCount === page.entries.length) return { items, revision };
     if (items.length < limit) continue;
-    const remaining = selection.everything ? { remainingItemCount: page.count - examinedCount } : {};
+    const remaining = selection.matchesEverything ? { remainingItemCount: page.count - examinedCount } : {};
     const issuedAt = cursor.issuedAt ?? Math.floor(registry.clock.now() / 1000);
     return { items, revision, continue: continueToken(revision, from.slice(prefix.length), issuedAt), ...remaining };
   }
@@ -193,7 +193,7 @@ async function* matchingPages(
 ): AsyncGenerator<readonly StoredObject[], undefined> {
   for await (const entries of pages) {
     const objects = await servedObjects(registry, kind, entries);
-    yield selection.everything ? objects : objects.filter(selection.matches);
+    yield selection.matchesEverything ? objects : objects.filter(selection.matches);
   }
 }
 
@@ -203,7 +203,7 @@ async function servedObjects(
   kind: AnyKind,
   entries: readonly Entry[],
 ): Promise<readonly StoredObject[]> {
-  return registry.renewals.allCurrent(await convertEntries(kind, entries)).map(({ object }) => object);
+  return registry.leaseRenewals.withRenewals(await convertEntries(kind, entries)).map(({ object }) => object);
 }
 
 /** Appends matching objects to `items`, up to `limit`. Returns the number of objects examined. */
@@ -212,7 +212,7 @@ function collect(objects: readonly StoredObject[], selection: Selection, items: 
   for (const object of objects) {
     if (items.length >= limit) break;
     examinedCount++;
-    if (selection.everything || selection.matches(object)) items.push(object);
+    if (selection.matchesEverything || selection.matches(object)) items.push(object);
   }
   return examinedCount;
 }

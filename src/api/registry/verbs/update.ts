@@ -11,7 +11,7 @@ import {
   validate,
 } from "../../admission/admission.ts";
 import { type ApiObject, deepFreeze, draftOf, equalJson, type StoredObject } from "../object.ts";
-import { allocatorFor, type Registry, type Subject } from "../registry.ts";
+import { allocatorFor, type Registry, type RequestScope } from "../registry.ts";
 import { objectKey } from "../storage/keys.ts";
 import type { Entry } from "../storage/object_storage.ts";
 import { copyMetadata, statusMetadataRule, writableMetadata } from "../subresources/status_metadata.ts";
@@ -50,7 +50,7 @@ export interface UpdateRequest {
   readonly manager?: FieldManager | "precomputed";
   readonly view?: AdmissionView;
   /** True to skip admission, because the enclosing request, such as a binding, has already passed it. */
-  readonly admitted?: boolean;
+  readonly skipsAdmission?: boolean;
   readonly warnings: string[];
 }
 
@@ -66,61 +66,65 @@ export interface AdmissionView {
 export interface UpdateResult {
   readonly object: StoredObject;
   /** True if the update removed the last finalizer and so completed a deletion. */
-  readonly removed: boolean;
+  readonly isRemoved: boolean;
 }
 
 /**
  * Updates an existing object. All updates and patches go through this function. Throws NotFound, Conflict, Invalid, or
  * an admission error.
  */
-export async function updateObject(registry: Registry, subject: Subject, change: UpdateRequest): Promise<UpdateResult> {
-  const { kind, namespace } = subject;
-  const key = objectKey(kind, namespace, change.name);
+export async function updateObject(
+  registry: Registry,
+  scope: RequestScope,
+  request: UpdateRequest,
+): Promise<UpdateResult> {
+  const { kind, namespace } = scope;
+  const key = objectKey(kind, namespace, request.name);
   let stored = await findObject(registry, kind, key);
   for (let attempt = 1; ; attempt++) {
-    if (stored === undefined) throw notFound(kind, change.name);
-    const old = registry.renewals.current(stored).object;
-    const object = await change.desiredFrom(old);
-    const hasResourceVersion = checkPreconditions(kind, change.name, object, old);
+    if (stored === undefined) throw notFound(kind, request.name);
+    const old = registry.leaseRenewals.withRenewal(stored).object;
+    const object = await request.desiredFrom(old);
+    const hasResourceVersion = checkPreconditions(kind, request.name, object, old);
     resolveNamespace(kind, object, namespace);
-    if ((object.metadata.name ?? "") === "") object.metadata.name = change.name;
-    if (object.metadata.name !== change.name)
+    if ((object.metadata.name ?? "") === "") object.metadata.name = request.name;
+    if (object.metadata.name !== request.name)
       throw badRequest(
-        `the name of the object (${object.metadata.name}) does not match the name on the URL (${change.name})`,
+        `the name of the object (${object.metadata.name}) does not match the name on the URL (${request.name})`,
       );
-    const desired = change.part === "status" ? withStatusOf(kind, object, old) : object;
-    if (change.manager === "precomputed") desired.metadata.managedFields = object.metadata.managedFields;
-    const conditions = await prepare(registry, subject, change, desired, old, attempt === 1);
-    if (isUnchanged(desired, old) && !stored.outdated && !(await registry.storage.needsNewKey(key)))
-      return { object: old, removed: false };
+    const desired = request.part === "status" ? withStatusOf(kind, object, old) : object;
+    if (request.manager === "precomputed") desired.metadata.managedFields = object.metadata.managedFields;
+    const conditions = await prepare(registry, scope, request, desired, old, attempt === 1);
+    if (isUnchanged(desired, old) && !stored.hasOldStorageVersion && !(await registry.storage.needsReencryption(key)))
+      return { object: old, isRemoved: false };
 
-    const removed = completesDeletion(kind, desired);
+    const isRemoved = completesDeletion(kind, desired);
     // Safe cast: the identity fields were restored from the stored object.
     const result = desired as StoredObject;
-    if (change.dryRun) {
+    if (request.dryRun) {
       await registry.quotas.check(kind, { key, put: desired, old });
-      return { object: deepFreeze(result), removed };
+      return { object: deepFreeze(result), isRemoved };
     }
-    const renewal = removed ? undefined : registry.renewals.renewInMemory(stored, result);
-    if (renewal) return { object: renewal.object, removed: false };
+    const renewal = isRemoved ? undefined : registry.leaseRenewals.renewInMemory(stored, result);
+    if (renewal) return { object: renewal.object, isRemoved: false };
 
-    const plan = await allocatorFor(registry, kind)?.plan(removed ? undefined : desired, old);
+    const plan = await allocatorFor(registry, kind)?.plan(isRemoved ? undefined : desired, old);
     const outcome = await commitObject(registry, kind, {
       key,
       expectedModRevision: stored.modRevision,
       old,
-      ...(removed ? {} : { put: desired }),
+      ...(isRemoved ? {} : { put: desired }),
       compare: [...conditions, ...(plan?.compare ?? [])],
-      also: plan?.also ?? [],
+      extraOperations: plan?.extraOperations ?? [],
     });
-    if (outcome.done) {
-      registry.changed?.(subject, old, result);
+    if (outcome.isCommitted) {
+      registry.onUpdated?.(scope, old, result);
       return finishUpdate(registry, key, outcome.entry, result);
     }
-    const objectChanged = outcome.present?.modRevision !== stored.modRevision;
-    stored = outcome.present;
+    const objectChanged = outcome.currentEntry?.modRevision !== stored.modRevision;
+    stored = outcome.currentEntry;
     if (stored && ((hasResourceVersion && objectChanged) || attempt >= maxAttempts))
-      throw conflict(kind, change.name, objectModifiedMessage);
+      throw conflict(kind, request.name, objectModifiedMessage);
   }
 }
 
@@ -131,11 +135,11 @@ function finishUpdate(
   lastObject: StoredObject,
 ): UpdateResult {
   if (entry) {
-    registry.renewals.recordPersisted(entry);
-    return { object: entry.object, removed: false };
+    registry.leaseRenewals.recordPersisted(entry);
+    return { object: entry.object, isRemoved: false };
   }
-  registry.renewals.forget(key);
-  return { object: deepFreeze(lastObject), removed: true };
+  registry.leaseRenewals.remove(key);
+  return { object: deepFreeze(lastObject), isRemoved: true };
 }
 
 /** Copies the name, UID and resourceVersion, which identify the object and revision that a request is meant for. */
@@ -167,20 +171,20 @@ function checkPreconditions(kind: AnyKind, name: string, object: ApiObject, old:
  */
 async function prepare(
   registry: Registry,
-  subject: Subject,
-  change: UpdateRequest,
+  scope: RequestScope,
+  request: UpdateRequest,
   desired: ApiObject,
   old: StoredObject,
   isFirstAttempt: boolean,
-): Promise<AdmissionRequest["conditions"]> {
-  const { kind } = subject;
-  const { view } = change;
+): Promise<AdmissionRequest["storeComparisons"]> {
+  const { kind } = scope;
+  const { view } = request;
   const requestedManagedFields = desired.metadata.managedFields;
   preserveIdentity(desired, old);
-  if (change.part === "main" && kind.status) desired.status = draftOf(old).status;
+  if (request.part === "main" && kind.status) desired.status = draftOf(old).status;
   ensureSpecAndStatus(kind, desired);
   kind.defaults?.(desired);
-  const { manager } = change;
+  const { manager } = request;
   if (manager === "precomputed") desired.metadata.managedFields = requestedManagedFields;
   else if (manager)
     desired.metadata.managedFields = await managedFieldsAfterUpdate(
@@ -189,48 +193,48 @@ async function prepare(
       { old, desired, requested: requestedManagedFields },
       manager,
     );
-  if (change.admitted) return [];
-  const admission = admissionRequest(subject, {
+  if (request.skipsAdmission) return [];
+  const admission = admissionRequest(scope, {
     kind,
     operation: "UPDATE",
-    subresource: change.subresource,
-    name: change.name,
-    dryRun: change.dryRun,
-    ...(change.options ? { options: admissionOptions(change.options) } : {}),
+    subresource: request.subresource,
+    name: request.name,
+    dryRun: request.dryRun,
+    ...(request.options ? { options: admissionOptions(request.options) } : {}),
     ...(view ? { objectKind: view.kind } : {}),
     // Safe cast: the identity fields, which a StoredObject adds to an ApiObject, were restored above.
     object: view ? draftOf(view.toView(desired as StoredObject)) : desired,
     old: view ? view.toView(old) : old,
-    warnings: isFirstAttempt ? change.warnings : [],
+    warnings: isFirstAttempt ? request.warnings : [],
   });
   await mutate(registry.admission, admission);
   if (view && admission.object) view.applyMutations(desired, admission.object);
-  if (change.part === "status") copyMetadata(desired, old, statusMetadataRule(kind).reset);
-  if (change.part === "exact") {
+  if (request.part === "status") copyMetadata(desired, old, statusMetadataRule(kind).resetFields);
+  if (request.part === "exact") {
     await validate(registry.admission, admission);
-    return admission.conditions;
+    return admission.storeComparisons;
   }
-  if (change.part === "main") kind.prepareForUpdate?.(desired, old, registry.clock.now());
+  if (request.part === "main") kind.prepareForUpdate?.(desired, old, registry.clock.now());
   else kind.prepareForStatusUpdate?.(desired, old, registry.clock.now());
   updateGeneration(kind, desired, old);
-  const context = { old, subresource: change.subresource, nowMs: registry.clock.now() };
+  const context = { old, subresource: request.subresource, nowMs: registry.clock.now() };
   const errorsOf = (object: ApiObject) =>
     fieldErrors(() => [
       ...validateMetadataUpdate(object.metadata, old.metadata),
-      ...((change.part === "main" ? kind.validate?.(object, context) : kind.validateStatus?.(object, context)) ?? []),
+      ...((request.part === "main" ? kind.validate?.(object, context) : kind.validateStatus?.(object, context)) ?? []),
     ]);
   const errors = errorsOfUpdate(errorsOf(desired), () => errorsOf(draftOf(old)));
-  if (errors.length > 0) throw invalid(kind, change.name, errors);
+  if (errors.length > 0) throw invalid(kind, request.name, errors);
   await validate(registry.admission, admission);
-  if (isFirstAttempt && change.part === "main") {
+  if (isFirstAttempt && request.part === "main") {
     const warnings = metadataWarnings(desired.metadata);
     // Do not repeat the warnings for a no-op update.
-    if (warnings.length > 0 && !isUnchanged(desired, old)) change.warnings.push(...warnings);
+    if (warnings.length > 0 && !isUnchanged(desired, old)) request.warnings.push(...warnings);
     // Some kinds return their warnings only if the update changes the generation, that is, the spec.
     if (!kind.warnsOnlyOnGenerationChange || desired.metadata.generation !== old.metadata.generation)
-      change.warnings.push(...(kind.warnings?.(desired, old) ?? []));
+      request.warnings.push(...(kind.warnings?.(desired, old) ?? []));
   }
-  return admission.conditions;
+  return admission.storeComparisons;
 }
 
 /** Restores the metadata that an update cannot change. */

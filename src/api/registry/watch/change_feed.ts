@@ -23,27 +23,27 @@ export class ChangeFeed implements PacedListener {
   readonly #queue: WatchEventQueue;
   readonly #filter: WatchFilter;
   readonly #startRevision: number;
-  readonly #conversion: EventConverter | undefined;
+  readonly #converter: EventConverter | undefined;
   /** Undefined while the constructor runs. The WatchHub may already deliver its retained events at that time. */
   readonly #subscription: PacedSubscription | undefined;
 
   /** The feed releases `filter` when it is cancelled. */
-  constructor(hub: WatchHub, kind: AnyKind, from: number, filter: WatchFilter, queue: WatchEventQueue) {
+  constructor(hub: WatchHub, kind: AnyKind, startRevision: number, filter: WatchFilter, queue: WatchEventQueue) {
     this.#queue = queue;
     this.#filter = filter;
-    this.#startRevision = from;
+    this.#startRevision = startRevision;
     if (kind.versions !== undefined)
-      this.#conversion = new EventConverter(kind, {
+      this.#converter = new EventConverter(kind, {
         event: (event) => this.#onConverted(event),
-        failed: (error) => queue.fail(conversionError(error)),
+        onError: (error) => queue.fail(conversionError(error)),
       });
-    this.#subscription = new PacedSubscription(hub, collectionPrefix(kind), from, this);
+    this.#subscription = new PacedSubscription(hub, collectionPrefix(kind), startRevision, this);
   }
 
   /** Returns the revision up to which every change has been queued or filtered out. */
   revision(): number {
     const delivered = this.#subscription?.revision() ?? this.#startRevision;
-    return this.#conversion?.revision(delivered) ?? delivered;
+    return this.#converter?.revision(delivered) ?? delivered;
   }
 
   resume(): void {
@@ -56,12 +56,12 @@ export class ChangeFeed implements PacedListener {
   }
 
   isFull(): boolean {
-    return this.#queue.isFull || (this.#conversion?.waiting ?? 0) >= maxPendingConversions;
+    return this.#queue.isFull || (this.#converter?.queuedCount ?? 0) >= maxPendingConversions;
   }
 
   event(event: HubEvent): void {
     if (!this.#filter.isInNamespace(event)) return;
-    if (this.#conversion) this.#conversion.event(event);
+    if (this.#converter) this.#converter.event(event);
     else this.#enqueue(event);
   }
 
@@ -73,7 +73,7 @@ export class ChangeFeed implements PacedListener {
     this.#enqueue(event);
     // Resume the subscription after the last pending conversion. Normally the client does that by emptying its queue,
     // but the queue stays empty if the converted events were filtered out.
-    if (this.#conversion?.waiting === 1) this.resume();
+    if (this.#converter?.queuedCount === 1) this.resume();
   }
 
   #enqueue(event: HubEvent): void {
@@ -87,9 +87,9 @@ function conversionError(error: unknown): StatusError {
   return new StatusError(500, "InternalError", `Internal error occurred: ${describeError(error)}`, undefined, error);
 }
 
-function watchErrorOf(reason: StoreError, from: number): StatusError {
+function watchErrorOf(reason: StoreError, startRevision: number): StatusError {
   if (reason.code === "Compacted")
-    return expiredError(`too old resource version: ${from} (${reason.compactRevision ?? "unknown"})`);
+    return expiredError(`too old resource version: ${startRevision} (${reason.compactRevision ?? "unknown"})`);
   return new StatusError(
     503,
     "ServiceUnavailable",

@@ -18,7 +18,7 @@ export interface WatchEventQueueOptions {
   /** Called when the client has consumed all events, so that the producer can resume. */
   onEmptied(): void;
   /** Called once, when the queue is closed. */
-  release(): void;
+  onClosed(): void;
   /**
    * Called if the client has stopped reading and is dropped. The client then receives only the events that are already
    * queued.
@@ -37,7 +37,7 @@ export class WatchEventQueue {
   #ended = false;
   #error: StatusError | undefined;
   #isDraining = false;
-  #reader: PromiseWithResolvers<IteratorResult<CoreEvent, undefined>> | undefined;
+  #pendingRead: PromiseWithResolvers<IteratorResult<CoreEvent, undefined>> | undefined;
   readonly #options: WatchEventQueueOptions;
   readonly #timer: Timer | undefined;
   #stallTimer: Timer | undefined;
@@ -54,8 +54,8 @@ export class WatchEventQueue {
 
   push(event: CoreEvent, size: number): void {
     if (this.#isClosing) return;
-    const reader = this.#reader;
-    this.#reader = undefined;
+    const reader = this.#pendingRead;
+    this.#pendingRead = undefined;
     // A reader waits only while the queue is empty.
     if (reader) reader.resolve({ done: false, value: event });
     else {
@@ -72,7 +72,7 @@ export class WatchEventQueue {
 
   #startStallTimer(): void {
     this.#stallTimer ??= this.#options.clock.schedule(stallTimeoutMs, () => {
-      this.finish();
+      this.closeAfterDraining();
       this.#options.onDropped();
     });
   }
@@ -89,7 +89,7 @@ export class WatchEventQueue {
   }
 
   /** Stops accepting events. Queued events are still delivered. */
-  finish(): void {
+  closeAfterDraining(): void {
     this.#isDraining = true;
     this.#settleReader();
   }
@@ -103,18 +103,18 @@ export class WatchEventQueue {
     this.#stallTimer = undefined;
     if (this.#events.length === 0 && !this.#ended) this.#options.onEmptied();
     const reader = Promise.withResolvers<IteratorResult<CoreEvent, undefined>>();
-    this.#reader = reader;
+    this.#pendingRead = reader;
     this.#settleReader();
     return reader.promise;
   }
 
   /** Settles the pending `next`, if there is one and its result is known. */
   #settleReader(): void {
-    const reader = this.#reader;
+    const reader = this.#pendingRead;
     if (reader === undefined) return;
     const value = this.#take();
     if (value === undefined && !this.#isClosing) return;
-    this.#reader = undefined;
+    this.#pendingRead = undefined;
     if (value !== undefined) reader.resolve({ done: false, value });
     else {
       if (this.#error && !this.#ended) reader.reject(this.#error);
@@ -154,7 +154,7 @@ export class WatchEventQueue {
     this.#timer?.cancel();
     this.#stallTimer?.cancel();
     this.#options.signal.removeEventListener("abort", this.#onAbortOrTimeout);
-    this.#options.release();
+    this.#options.onClosed();
     this.#settleReader();
   }
 }

@@ -40,7 +40,7 @@ const retentionMs = 75_000;
 /** The recent events and the listeners of one resource. */
 interface Feed {
   /** All events after this revision are in `events`. */
-  floor: number;
+  retainedAfterRevision: number;
   readonly events: HubEvent[];
   bytes: number;
   /**
@@ -75,7 +75,7 @@ export class WatchHub {
   }
 
   /** Starts retaining a resource's events. Call this before a list, so that no later event is missed. */
-  open(resourcePrefix: string): void {
+  startRetaining(resourcePrefix: string): void {
     this.#getOrCreateFeed(resourcePrefix);
   }
 
@@ -85,7 +85,7 @@ export class WatchHub {
    */
   subscribe(resourcePrefix: string, fromRevision: number, listener: HubListener): Subscription {
     const feed = this.#getOrCreateFeed(resourcePrefix);
-    if (fromRevision < feed.floor) return this.#readHistory(resourcePrefix, fromRevision, listener);
+    if (fromRevision < feed.retainedAfterRevision) return this.#readHistory(resourcePrefix, fromRevision, listener);
     for (const event of feed.events) if (event.revision > fromRevision) listener.event(event);
     const entry = { listener, fromRevision };
     feed.listeners.add(entry);
@@ -93,7 +93,7 @@ export class WatchHub {
   }
 
   /** Resolves once every change up to `revision` was delivered, or every watch has ended. */
-  reached(revision: number): Promise<void> {
+  waitForRevision(revision: number): Promise<void> {
     if (this.#watch === undefined || this.#revision >= revision) return Promise.resolve();
     return new Promise((resolve) => {
       this.#revisionWaiters.add({ revision, resolve });
@@ -120,7 +120,7 @@ export class WatchHub {
     this.#start();
     let feed = this.#feeds.get(resourcePrefix);
     if (feed === undefined) {
-      feed = { floor: this.#revision, events: [], bytes: 0, listeners: new Set() };
+      feed = { retainedAfterRevision: this.#revision, events: [], bytes: 0, listeners: new Set() };
       this.#feeds.set(resourcePrefix, feed);
     }
     return feed;
@@ -167,7 +167,7 @@ export class WatchHub {
       if (feed === undefined) {
         // The store deletes expired Kubernetes Events by itself. Without this, they would stay in the cache of decoded
         // objects.
-        if (stored.type === "delete") this.#storage.forget(stored.kv);
+        if (stored.type === "delete") this.#storage.evictFromCache(stored.kv);
         continue;
       }
       const event = this.#decode(stored);
@@ -178,9 +178,9 @@ export class WatchHub {
         const oldest = feed.events.shift();
         if (oldest === undefined) break;
         feed.bytes -= oldest.size;
-        feed.floor = oldest.revision;
+        feed.retainedAfterRevision = oldest.revision;
       }
-      this.#expireLater();
+      this.#scheduleExpiry();
       for (const { listener, fromRevision } of feed.listeners) if (event.revision > fromRevision) listener.event(event);
     }
   }
@@ -189,7 +189,7 @@ export class WatchHub {
    * Schedules the removal of the currently retained events. Otherwise, a burst of changes would stay in memory until
    * the next burst replaced it.
    */
-  #expireLater(): void {
+  #scheduleExpiry(): void {
     if (this.#expiryTimer !== undefined) return;
     const revision = this.#revision;
     this.#expiryTimer = this.#clock.schedule(retentionMs, () => {
@@ -198,9 +198,9 @@ export class WatchHub {
         const count = feed.events.findLastIndex((event) => event.revision <= revision) + 1;
         for (const expired of feed.events.splice(0, count)) {
           feed.bytes -= expired.size;
-          feed.floor = expired.revision;
+          feed.retainedAfterRevision = expired.revision;
         }
-        if (feed.events.length > 0) this.#expireLater();
+        if (feed.events.length > 0) this.#scheduleExpiry();
       }
     });
   }
@@ -213,7 +213,7 @@ export class WatchHub {
         const { object, size } = this.#storage.entryOf(kv);
         return { type, revision: kv.modRevision, key, object, previous: before, size };
       }
-      this.#storage.forget(kv);
+      this.#storage.evictFromCache(kv);
       // The object was created and deleted in one revision, so no client has seen it.
       if (before === undefined) return undefined;
       const object = atRevision(before, kv.modRevision);

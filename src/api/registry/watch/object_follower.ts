@@ -8,7 +8,7 @@ import type { Subscription, WatchHub } from "./hub.ts";
 const retryMs = 500;
 
 /** An in-memory view of objects, such as the RBAC index. Its methods are called synchronously for every change. */
-export interface Follower {
+export interface ObjectView {
   /**
    * Adds or updates an object. May throw for an unusable object, which is then treated as absent, so that one bad
    * object cannot stop the API server.
@@ -26,7 +26,7 @@ export interface FollowOptions {
 }
 
 /**
- * Keeps an in-memory view (a `Follower`) in sync with some resources in this server's store, like an informer. It is
+ * Keeps an in-memory view (a `ObjectView`) in sync with some resources in this server's store, like an informer. It is
  * used for access decisions, which cannot wait for a read. The store notifies watchers before it acknowledges a write,
  * so a granted or revoked permission takes effect on this server immediately. If this server lags behind the leader, it
  * decides from its local state.
@@ -35,17 +35,17 @@ export class ObjectFollower {
   /** Resolves when the initial list is complete. */
   readonly loaded: Promise<void>;
   readonly #options: FollowOptions;
-  readonly #follower: Follower;
+  readonly #view: ObjectView;
   readonly #subscriptions = new Set<Subscription>();
   #stopped = false;
 
   constructor(
     options: FollowOptions,
     resources: readonly { readonly group: string; readonly plural: string }[],
-    follower: Follower,
+    view: ObjectView,
   ) {
     this.#options = options;
-    this.#follower = follower;
+    this.#view = view;
     this.loaded = Promise.all(
       resources.map((resource) => this.#listAndWatch(collectionPrefix(resource), new Map())),
     ).then(() => undefined);
@@ -58,14 +58,14 @@ export class ObjectFollower {
   }
 
   /**
-   * Lists the objects under `prefix` and then watches them. Retries instead of throwing. `known` has the last state of
+   * Lists the objects under `prefix` and then watches them. Retries instead of throwing. `lastSeenObjects` has the last state of
    * each object that was passed to the follower.
    */
-  async #listAndWatch(prefix: string, known: Map<string, StoredObject>): Promise<void> {
+  async #listAndWatch(prefix: string, lastSeenObjects: Map<string, StoredObject>): Promise<void> {
     const { storage, hub, clock, log } = this.#options;
     while (!this.#stopped)
       try {
-        hub.open(prefix);
+        hub.startRetaining(prefix);
         // A local read is enough, because the watch delivers later changes.
         const { entries, revision } = await storage.list(prefix, {
           serializable: true,
@@ -73,16 +73,16 @@ export class ObjectFollower {
         });
         if (this.#stopped) return;
         const listedKeys = new Set(entries.map(({ key }) => key));
-        for (const [key, object] of known)
+        for (const [key, object] of lastSeenObjects)
           if (!listedKeys.has(key)) {
-            known.delete(key);
-            this.#follower.remove(object);
+            lastSeenObjects.delete(key);
+            this.#view.remove(object);
           }
         for (const { key, object } of entries) {
-          if (known.get(key) === object) continue;
-          this.#set(key, object, known);
+          if (lastSeenObjects.get(key) === object) continue;
+          this.#set(key, object, lastSeenObjects);
         }
-        this.#follow(prefix, revision, known);
+        this.#watch(prefix, revision, lastSeenObjects);
         return;
       } catch (error) {
         log.debug("cannot read the objects used for access control; retrying", { prefix, error: describeError(error) });
@@ -90,12 +90,12 @@ export class ObjectFollower {
       }
   }
 
-  #set(key: string, object: StoredObject, known: Map<string, StoredObject>): void {
-    known.set(key, object);
+  #set(key: string, object: StoredObject, lastSeenObjects: Map<string, StoredObject>): void {
+    lastSeenObjects.set(key, object);
     try {
-      this.#follower.set(object);
+      this.#view.set(object);
     } catch (error) {
-      this.#follower.remove(object);
+      this.#view.remove(object);
       this.#logSkipped(key, error);
     }
   }
@@ -107,19 +107,20 @@ export class ObjectFollower {
     });
   }
 
-  #follow(prefix: string, revision: number, known: Map<string, StoredObject>): void {
+  #watch(prefix: string, revision: number, lastSeenObjects: Map<string, StoredObject>): void {
     const subscription = this.#options.hub.subscribe(prefix, revision, {
       event: ({ type, key, object }) => {
-        if (type === "put") this.#set(key, object, known);
+        if (type === "put") this.#set(key, object, lastSeenObjects);
         else {
-          known.delete(key);
-          this.#follower.remove(object);
+          lastSeenObjects.delete(key);
+          this.#view.remove(object);
         }
       },
       ended: () => {
         this.#subscriptions.delete(subscription);
         // The last known state stays in effect until the relist, as in an informer.
-        if (!this.#stopped) this.#options.clock.schedule(retryMs, () => void this.#listAndWatch(prefix, known));
+        if (!this.#stopped)
+          this.#options.clock.schedule(retryMs, () => void this.#listAndWatch(prefix, lastSeenObjects));
       },
     });
     this.#subscriptions.add(subscription);

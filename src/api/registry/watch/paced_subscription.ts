@@ -15,7 +15,7 @@ export interface PacedListener extends HubListener {
  */
 export class PacedSubscription implements Subscription {
   readonly #hub: WatchHub;
-  readonly #resource: string;
+  readonly #resourcePrefix: string;
   readonly #listener: PacedListener;
   #deliveredRevision: number;
   #subscription: Subscription | undefined;
@@ -24,12 +24,12 @@ export class PacedSubscription implements Subscription {
   #isPaused = false;
   #isCancelled = false;
 
-  constructor(hub: WatchHub, resource: string, from: number, listener: PacedListener) {
+  constructor(hub: WatchHub, resourcePrefix: string, startRevision: number, listener: PacedListener) {
     this.#hub = hub;
-    this.#resource = resource;
-    this.#deliveredRevision = from;
+    this.#resourcePrefix = resourcePrefix;
+    this.#deliveredRevision = startRevision;
     this.#listener = listener;
-    this.#listen();
+    this.#subscribe();
   }
 
   get isPaused(): boolean {
@@ -46,7 +46,7 @@ export class PacedSubscription implements Subscription {
   resume(): void {
     if (!this.#isPaused || this.#isCancelled) return;
     this.#isPaused = false;
-    this.#listen();
+    this.#subscribe();
   }
 
   cancel(): void {
@@ -55,9 +55,9 @@ export class PacedSubscription implements Subscription {
     this.#subscription?.cancel();
   }
 
-  #listen(): void {
+  #subscribe(): void {
     const generation = ++this.#generation;
-    const subscription = this.#hub.subscribe(this.#resource, this.#deliveredRevision, {
+    const subscription = this.#hub.subscribe(this.#resourcePrefix, this.#deliveredRevision, {
       event: (event) => {
         if (generation === this.#generation) this.#deliverOrPause(event);
       },

@@ -184,7 +184,7 @@ describe("a watch", () => {
   test("is dropped after 30 seconds without reads, and other watches are not affected", async () => {
     const cluster = await TestCluster.started();
     let drops = 0;
-    const slow = cluster.watch("configmaps", { resourceVersion: "2" }, { dropped: () => drops++ });
+    const slow = cluster.watch("configmaps", { resourceVersion: "2" }, { onDropped: () => drops++ });
     const quick = cluster.watch("configmaps", { resourceVersion: "2" });
     const started = [slow.next(), quick.next()];
     await cluster.create("configmaps", configMap("a", "x"));

@@ -2,7 +2,7 @@ import type { Timer } from "../../../env/clock.ts";
 import type { AnyKind } from "../../../kinds/kind.ts";
 import type { CoreEvent } from "../../core.ts";
 import { deepFreeze } from "../object.ts";
-import type { Registry, Subject } from "../registry.ts";
+import type { Registry, RequestScope } from "../registry.ts";
 import { collectionPrefix } from "../storage/keys.ts";
 import { checkWatchOptions, resourceVersionTooLarge } from "../verbs/list_cursor.ts";
 import { integerOf, isTrue, type Query, revisionOf, selectionOf } from "../verbs/query.ts";
@@ -16,36 +16,36 @@ const initialEventsEnd = "k8s.io/initial-events-end";
 export interface WatchPlan {
   readonly selectors: Query;
   /** If undefined, the watch starts at the current revision. */
-  readonly from: number | undefined;
+  readonly startRevision: number | undefined;
   /** Whether to send the existing objects first, as ADDED events. */
-  readonly initial: boolean;
+  readonly sendsInitialEvents: boolean;
   /** Whether to send a bookmark after the initial events. */
-  readonly marksEnd: boolean;
+  readonly sendsInitialEventsEnd: boolean;
   /** The minimum revision of the initial list. */
-  readonly atLeast: number;
-  readonly bookmarks: boolean;
+  readonly minRevision: number;
+  readonly sendsBookmarks: boolean;
   /** 0 means no timeout. */
   readonly timeoutMs: number;
 }
 
 /** Reads a watch's query; throws StatusError 400 or 422. */
-export function watchPlan(subject: Subject, query: Query): WatchPlan {
+export function watchPlan(scope: RequestScope, query: Query): WatchPlan {
   // Called only to reject invalid selectors.
-  selectionOf(subject.kind, query);
+  selectionOf(scope.kind, query);
   const revision = revisionOf(query.resourceVersion);
   const sendInitialEvents = query.sendInitialEvents;
   checkWatchOptions(query);
   const fromNow = revision === undefined || revision === 0;
-  const initial = sendInitialEvents === undefined ? fromNow : isTrue(sendInitialEvents);
-  const bookmarks = isTrue(query.allowWatchBookmarks);
+  const sendsInitialEvents = sendInitialEvents === undefined ? fromNow : isTrue(sendInitialEvents);
+  const sendsBookmarks = isTrue(query.allowWatchBookmarks);
   const { labelSelector = "", fieldSelector = "" } = query;
   return {
     selectors: { labelSelector, fieldSelector },
-    from: initial || fromNow ? undefined : revision,
-    initial,
-    marksEnd: sendInitialEvents !== undefined && initial && bookmarks,
-    atLeast: initial ? (revision ?? 0) : 0,
-    bookmarks,
+    startRevision: sendsInitialEvents || fromNow ? undefined : revision,
+    sendsInitialEvents,
+    sendsInitialEventsEnd: sendInitialEvents !== undefined && sendsInitialEvents && sendsBookmarks,
+    minRevision: sendsInitialEvents ? (revision ?? 0) : 0,
+    sendsBookmarks,
     timeoutMs: Math.max(0, integerOf(query, "timeoutSeconds") ?? 0) * 1000,
   };
 }
@@ -53,7 +53,7 @@ export function watchPlan(subject: Subject, query: Query): WatchPlan {
 /** One client's watch. Yields events until `signal` aborts or the timeout passes. Throws StatusError 410 or 503. */
 export class ObjectWatch implements AsyncIterableIterator<CoreEvent> {
   readonly #registry: Registry;
-  readonly #subject: Subject;
+  readonly #scope: RequestScope;
   readonly #plan: WatchPlan;
   readonly #queue: WatchEventQueue;
   #startPromise: Promise<void> | undefined;
@@ -65,16 +65,16 @@ export class ObjectWatch implements AsyncIterableIterator<CoreEvent> {
   #bookmarkTimer: Timer | undefined;
   #stopWatchingKinds: (() => void) | undefined;
 
-  constructor(registry: Registry, subject: Subject, plan: WatchPlan, signal: AbortSignal, onDropped?: () => void) {
+  constructor(registry: Registry, scope: RequestScope, plan: WatchPlan, signal: AbortSignal, onDropped?: () => void) {
     this.#registry = registry;
-    this.#subject = subject;
+    this.#scope = scope;
     this.#plan = plan;
     this.#queue = new WatchEventQueue({
       clock: registry.clock,
       signal,
       timeoutMs: plan.timeoutMs,
       onEmptied: () => this.#feed?.resume(),
-      release: () => this.#release(),
+      onClosed: () => this.#release(),
       onDropped: () => onDropped?.(),
     });
   }
@@ -84,13 +84,13 @@ export class ObjectWatch implements AsyncIterableIterator<CoreEvent> {
   }
 
   /** True once all initial events have been returned, so that further events come from the queue. */
-  get isLive(): boolean {
+  get hasSentInitialEvents(): boolean {
     return this.#hasStarted && this.#initialEvents.length === 0;
   }
 
   next(): Promise<IteratorResult<CoreEvent, undefined>> {
     // Not a generator or an async function, either of which would add promises for each event and client.
-    return this.isLive ? this.#queue.next() : this.#nextInitial();
+    return this.hasSentInitialEvents ? this.#queue.next() : this.#nextInitial();
   }
 
   async #nextInitial(): Promise<IteratorResult<CoreEvent, undefined>> {
@@ -117,24 +117,24 @@ export class ObjectWatch implements AsyncIterableIterator<CoreEvent> {
   }
 
   async #begin(): Promise<void> {
-    const { kind } = this.#subject;
-    const { selectors, initial, marksEnd, atLeast, bookmarks } = this.#plan;
+    const { kind } = this.#scope;
+    const { selectors, sendsInitialEvents, sendsInitialEventsEnd, minRevision, sendsBookmarks } = this.#plan;
     const { hub, watchFilters, clock } = this.#registry;
-    hub.open(collectionPrefix(kind));
-    let { from } = this.#plan;
-    if (from === undefined) {
-      const list = await listObjects(this.#registry, this.#subject, selectors);
-      from = Number(list.metadata.resourceVersion);
-      if (atLeast > from) throw resourceVersionTooLarge(atLeast, from);
-      if (initial) for (const object of list.items) this.#initialEvents.push({ type: "ADDED", object });
-      if (marksEnd) this.#initialEvents.push(bookmarkOf(kind, from, true));
+    hub.startRetaining(collectionPrefix(kind));
+    let { startRevision } = this.#plan;
+    if (startRevision === undefined) {
+      const list = await listObjects(this.#registry, this.#scope, selectors);
+      startRevision = Number(list.metadata.resourceVersion);
+      if (minRevision > startRevision) throw resourceVersionTooLarge(minRevision, startRevision);
+      if (sendsInitialEvents) for (const object of list.items) this.#initialEvents.push({ type: "ADDED", object });
+      if (sendsInitialEventsEnd) this.#initialEvents.push(bookmarkOf(kind, startRevision, true));
     }
     this.#hasStarted = true;
     if (this.#queue.ended) return;
     if (kind.custom) this.#endOnKindChange(kind);
-    const feed = new ChangeFeed(hub, kind, from, watchFilters.acquire(this.#subject, selectors), this.#queue);
+    const feed = new ChangeFeed(hub, kind, startRevision, watchFilters.acquire(this.#scope, selectors), this.#queue);
     this.#feed = feed;
-    if (!bookmarks) return;
+    if (!sendsBookmarks) return;
     const requestBookmark = () => {
       this.#queue.requestBookmark(() => bookmarkOf(kind, feed.revision(), false));
       this.#bookmarkTimer = clock.schedule(bookmarkEveryMs, requestBookmark);
@@ -146,7 +146,7 @@ export class ObjectWatch implements AsyncIterableIterator<CoreEvent> {
   #endOnKindChange(kind: AnyKind): void {
     const { kinds } = this.#registry;
     const checkKind = () => {
-      if (kinds.byResource(kind.group, kind.version, kind.plural) !== kind) this.#queue.finish();
+      if (kinds.byResource(kind.group, kind.version, kind.plural) !== kind) this.#queue.closeAfterDraining();
     };
     this.#stopWatchingKinds = kinds.onChange(checkKind);
     checkKind();

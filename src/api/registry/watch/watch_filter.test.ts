@@ -1,10 +1,10 @@
 import { expect, test } from "bun:test";
 import { configMapKind } from "../../../kinds/core/config_map.ts";
 import { secretKind } from "../../../kinds/core/secret.ts";
-import type { Subject } from "../registry.ts";
+import type { RequestScope } from "../registry.ts";
 import { WatchFilters } from "./watch_filter.ts";
 
-const subject: Subject = { kind: configMapKind, namespace: "shop", identity: { name: "ann", groups: [] } };
+const subject: RequestScope = { kind: configMapKind, namespace: "shop", identity: { name: "ann", groups: [] } };
 const selectors = { labelSelector: "app=web", fieldSelector: "" };
 
 test("only watches with the same kind, namespace and selectors share a filter", () => {

@@ -29,9 +29,9 @@ export class WatchFilter {
   /** Converts a change to the event that a client with these selectors receives, if any. */
   translate({ type, object, previous, revision }: HubEvent): CoreEvent | undefined {
     const selection = this.#selection;
-    const matchedBefore = previous !== undefined && (selection.everything || selection.matches(previous));
+    const matchedBefore = previous !== undefined && (selection.matchesEverything || selection.matches(previous));
     if (type === "delete") return matchedBefore ? { type: "DELETED", object } : undefined;
-    const matchesNow = selection.everything || selection.matches(object);
+    const matchesNow = selection.matchesEverything || selection.matches(object);
     if (matchesNow) return { type: matchedBefore ? "MODIFIED" : "ADDED", object };
     // The object left the selection. Send its last matching state with the revision of this change.
     return matchedBefore ? { type: "DELETED", object: atRevision(previous, revision) } : undefined;
@@ -47,17 +47,17 @@ export class WatchFilters {
    * The filters and their reference counts. They are grouped by kind object, because a changed CRD can have different
    * selectable fields.
    */
-  readonly #byKind = new WeakMap<AnyKind, Map<string, { readonly filter: WatchFilter; users: number }>>();
+  readonly #byKind = new WeakMap<AnyKind, Map<string, { readonly filter: WatchFilter; referenceCount: number }>>();
 
   acquire(scope: WatchScope, selectors: Query): WatchFilter {
-    const filters = this.#byKind.get(scope.kind) ?? new Map<string, { filter: WatchFilter; users: number }>();
+    const filters = this.#byKind.get(scope.kind) ?? new Map<string, { filter: WatchFilter; referenceCount: number }>();
     this.#byKind.set(scope.kind, filters);
     const key = JSON.stringify([scope.namespace, selectors]);
     const release = () => {
-      if (--shared.users === 0) filters.delete(key);
+      if (--shared.referenceCount === 0) filters.delete(key);
     };
-    const shared = filters.get(key) ?? { filter: new WatchFilter(scope, selectors, release), users: 0 };
-    shared.users++;
+    const shared = filters.get(key) ?? { filter: new WatchFilter(scope, selectors, release), referenceCount: 0 };
+    shared.referenceCount++;
     filters.set(key, shared);
     return shared.filter;
   }

@@ -30,7 +30,7 @@ export class WatchedObjects {
   }
 
   /** Loads the cache. Returns undefined if it is already loaded, so that writes do not need to await. */
-  ready(): Promise<void> | undefined {
+  ensureLoaded(): Promise<void> | undefined {
     if (this.#objects) return undefined;
     this.#loading ??= this.#load().finally(() => {
       this.#loading = undefined;
@@ -38,13 +38,13 @@ export class WatchedObjects {
     return this.#loading;
   }
 
-  /** The objects in a namespace, or the cluster-scoped objects by default. Call `ready` first. */
-  in(namespace = ""): ReadonlyMap<string, StoredObject> {
+  /** The objects in a namespace, or the cluster-scoped objects by default. Call `ensureLoaded` first. */
+  byName(namespace = ""): ReadonlyMap<string, StoredObject> {
     return this.#objects?.get(namespace) ?? noObjects;
   }
 
   async #load(): Promise<void> {
-    this.#hub.open(this.#prefix);
+    this.#hub.startRetaining(this.#prefix);
     const { entries, revision } = await this.#storage.list(this.#prefix);
     const objects = new Map<string, Objects>();
     for (const { object } of entries) put(objects, object);

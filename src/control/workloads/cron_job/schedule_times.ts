@@ -59,11 +59,11 @@ function latestBefore(times: CalendarSchedule, untilMs: number, timeZone: string
   return undefined;
 }
 
-function isScheduledDay({ days, months, weekdays, anyDay }: CalendarSchedule, date: Date): boolean {
+function isScheduledDay({ days, months, weekdays, hasWildcardDay }: CalendarSchedule, date: Date): boolean {
   if (!months.has(date.getUTCMonth() + 1)) return false;
   const [day, weekday] = [days.has(date.getUTCDate()), weekdays.has(date.getUTCDay())];
   // As in cron, if both the day of the month and the weekday are restricted, either one may match.
-  return anyDay ? day && weekday : day || weekday;
+  return hasWildcardDay ? day && weekday : day || weekday;
 }
 
 /**

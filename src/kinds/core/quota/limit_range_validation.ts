@@ -52,7 +52,13 @@ function validateItem(item: Item, path: string): Errors {
  * Ordering rules between fields. Each entry lists the lower field, the upper field, the field to report the error on,
  * the field whose value is reported, and the error message.
  */
-const orderingRules: readonly (readonly [less: Field, more: Field, errorField: Field, shown: Field, text: string])[] = [
+const orderingRules: readonly (readonly [
+  lowerField: Field,
+  upperField: Field,
+  errorField: Field,
+  valueField: Field,
+  message: string,
+])[] = [
   ["min", "max", "min", "min", "min value % is greater than max value %"],
   ["min", "defaultRequest", "defaultRequest", "defaultRequest", "min value % is greater than default request value %"],
   ["defaultRequest", "max", "defaultRequest", "defaultRequest", "default request value % is greater than max value %"],

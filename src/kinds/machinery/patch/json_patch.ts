@@ -26,7 +26,7 @@ interface Operation {
 export function jsonPatch(document: unknown, patch: unknown): unknown {
   const operations = parse(patch);
   let copiedBytes = 0;
-  const budget = { left: shiftedItemsLimit };
+  const budget = { remainingShifts: shiftedItemsLimit };
   let root = document;
   for (const { op, path, from, value } of operations)
     switch (op) {
@@ -135,7 +135,7 @@ function parentOf(root: unknown, path: readonly string[]): { readonly parent: un
 
 /** The number of list items that the patch may still shift. */
 interface ShiftBudget {
-  left: number;
+  remainingShifts: number;
 }
 
 function splice(
@@ -145,8 +145,8 @@ function splice(
   added: readonly unknown[],
   budget: ShiftBudget,
 ): void {
-  budget.left -= list.length - at;
-  if (budget.left < 0) throw new PatchError(`the patch moves more than ${shiftedItemsLimit} items of lists`);
+  budget.remainingShifts -= list.length - at;
+  if (budget.remainingShifts < 0) throw new PatchError(`the patch moves more than ${shiftedItemsLimit} items of lists`);
   list.splice(at, deleteCount, ...added);
 }
 

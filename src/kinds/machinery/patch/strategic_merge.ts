@@ -27,10 +27,10 @@ interface Strategy {
   readonly valueType: Type | undefined;
   readonly merges: boolean;
   readonly replaces: boolean;
-  readonly key: string;
+  readonly mergeKey: string;
 }
 
-const defaultStrategy: Strategy = { valueType: undefined, merges: false, replaces: false, key: "" };
+const defaultStrategy: Strategy = { valueType: undefined, merges: false, replaces: false, mergeKey: "" };
 
 function strategyOf(schema: Type | undefined, name: string): Strategy {
   if (schema?.type === "map") return { ...defaultStrategy, valueType: schema.value };
@@ -42,7 +42,7 @@ function strategyOf(schema: Type | undefined, name: string): Strategy {
     valueType: fieldType(field),
     merges: strategies.includes("merge"),
     replaces: strategies.includes("replace"),
-    key: field.options.patchMergeKey ?? "",
+    mergeKey: field.options.patchMergeKey ?? "",
   };
 }
 
@@ -108,8 +108,8 @@ function deleteFromList(result: Fields, name: string, values: unknown): void {
 
 function mergeList(strategy: Strategy, original: readonly unknown[], patch: readonly unknown[]): unknown[] {
   const itemType = strategy.valueType?.type === "list" ? strategy.valueType.item : undefined;
-  const { key } = strategy;
-  if (key === "") {
+  const { mergeKey } = strategy;
+  if (mergeKey === "") {
     const existingValues = new Set(original.map(canonicalJson));
     const merged = [...original];
     for (const value of patch) {
@@ -120,19 +120,19 @@ function mergeList(strategy: Strategy, original: readonly unknown[], patch: read
     return reorder(merged, patch, original, canonicalJson);
   }
   const patchItems = patch.map((value) => {
-    if (!isRecord(value)) throw new PatchError(`items of a list that merges by ${key} must be objects`, true);
+    if (!isRecord(value)) throw new PatchError(`items of a list that merges by ${mergeKey} must be objects`, true);
     return value;
   });
   if (patchItems.some((value) => ownField(value, "$patch") === "replace"))
     return patchItems.filter((value) => ownField(value, "$patch") !== "replace").map(withoutDirectives);
 
-  const keyOf = keyedBy(key);
+  const keyOf = keyedBy(mergeKey);
   const merged = new KeyedItems(original, keyOf);
   for (const value of patchItems) {
-    if (ownField(value, key) === undefined)
-      throw new PatchError(`map: ${stringifyJson(value)} does not contain declared merge key: ${key}`, true);
+    if (ownField(value, mergeKey) === undefined)
+      throw new PatchError(`map: ${stringifyJson(value)} does not contain declared merge key: ${mergeKey}`, true);
     if (ownField(value, "$patch") === "delete") merged.delete(value);
-    else merged.change(value, (base) => mergeObject(itemType, isRecord(base) ? base : {}, value));
+    else merged.upsert(value, (base) => mergeObject(itemType, isRecord(base) ? base : {}, value));
   }
   const remainingItems = patchItems.filter((value) => ownField(value, "$patch") !== "delete");
   return reorder(merged.items(), remainingItems, original, keyOf);
@@ -168,7 +168,7 @@ class KeyedItems {
   }
 
   /** Replaces the first item that has the same merge key as `patchItem`, or appends an item if there is none. */
-  change(patchItem: unknown, update: (current: unknown) => unknown): void {
+  upsert(patchItem: unknown, update: (current: unknown) => unknown): void {
     const [position] = this.#indexes.get(this.#keyOf(patchItem) ?? "") ?? [];
     if (position === undefined) this.#push(update(undefined));
     else this.#items[position] = [update(this.#items[position]?.[0])];
@@ -189,12 +189,12 @@ function setOrder(
 ): void {
   if (!Array.isArray(order))
     throw new PatchError(`invalid patch format of setElementOrder list: ${orderPrefix}${name} must be a list`, true);
-  const { key } = strategyOf(schema, name);
-  if (key !== "")
+  const { mergeKey } = strategyOf(schema, name);
+  if (mergeKey !== "")
     for (const value of order)
-      if (!isRecord(value) || ownField(value, key) === undefined)
-        throw new PatchError(`${orderPrefix}${name}: each item must have the merge key ${key}`, true);
-  const keyOf = key === "" ? canonicalJson : keyedBy(key);
+      if (!isRecord(value) || ownField(value, mergeKey) === undefined)
+        throw new PatchError(`${orderPrefix}${name}: each item must have the merge key ${mergeKey}`, true);
+  const keyOf = mergeKey === "" ? canonicalJson : keyedBy(mergeKey);
   const patchItems = ownField(patch, name);
   if (Array.isArray(patchItems)) {
     const listedKeys = new Set(order.map(keyOf));

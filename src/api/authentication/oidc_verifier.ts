@@ -39,7 +39,7 @@ const minFetchIntervalMs = 10_000;
 const keysTtlMs = 3_600_000;
 
 /** Verifies the ID tokens of an OpenID Connect issuer (OpenID Connect Core 1.0, section 2). */
-export class OidcUsers implements TokenVerifier {
+export class OidcVerifier implements TokenVerifier {
   readonly #options: OidcOptions;
   #keys: ReadonlyMap<string, KeyObject> = new Map();
   #keysFetchedMs = Number.NEGATIVE_INFINITY;

@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import { generateKeyPairSync, sign } from "node:crypto";
 import type { Clock } from "../../env/clock.ts";
 import { ManualClock, silentLog } from "../registry/cluster.test_support.ts";
-import { type OidcSettings, OidcUsers } from "./oidc_users.ts";
+import { type OidcSettings, OidcVerifier } from "./oidc_verifier.ts";
 
 const issuerUrl = "https://id.example.com";
 const clock: ManualClock & Clock = new ManualClock();
@@ -30,7 +30,7 @@ function createVerifier(changes: Partial<OidcSettings> = {}) {
       return Response.json(documents[url] ?? {}, { status: documents[url] ? 200 : 404 });
     },
   };
-  const verifier = new OidcUsers({ settings, httpClient, clock, log: silentLog });
+  const verifier = new OidcVerifier({ settings, httpClient, clock, log: silentLog });
   const identityOf = async (claims: object, ...rest: [string?, typeof rsa.privateKey?]) =>
     (await verifier.verify(idToken(claims, ...rest)))?.identity;
   return { fetched, identityOf, verifier };
