@@ -127,7 +127,7 @@ export function forbiddenMessage(attributes: Attributes): string {
   return `${user} cannot ${verb} resource "${fullResource}" in API group "${group}" ${scope}`;
 }
 
-/** Builds a 403 with a message such as `clusterroles.rbac.authorization.k8s.io "x" is forbidden: WHY`. */
+/** Builds a 403 with a message such as `clusterroles.rbac.authorization.k8s.io "x" is forbidden: REASON`. */
 export function forbiddenObject(
   { group, resource }: { readonly group: string; readonly resource: string },
   name: string,

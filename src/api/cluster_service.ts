@@ -5,14 +5,14 @@ import { IdText, MemberText } from "../store/membership/members_file.ts";
 /** The cluster operations that the API serves under /wherry/v1. Implemented in server/members/membership.ts. */
 export interface ClusterService {
   /**
-   * The cluster CA's certificate in PEM. It is public. A joining host trusts it only if its hash matches the join
-   * token.
+   * The cluster CA's certificate in PEM. It is public. A joining host trusts the certificate only if its hash equals
+   * the hash in the join token.
    */
   readonly caPem: string;
   /**
-   * Adds a member to the cluster if the join token is valid. `readJoiningMember` reads the request body, and is called only
-   * after the token is verified. A host that rejoins starts without data and gets a new member ID. A witness (a member
-   * that only votes in Raft) receives no secrets.
+   * Adds a member to the cluster if the join token is valid. `readJoiningMember` reads the request body, and is called
+   * only after the token is verified. A host that rejoins starts without data and gets a new member ID. A witness (a
+   * member that only votes in Raft) receives no secrets.
    */
   admit(token: string, readJoiningMember: () => Promise<JoiningMember>): Promise<JoinGrant | MemberGrant>;
   /** Creates a join token. */

@@ -46,10 +46,13 @@ export interface CoreRequest extends CoreTarget {
    */
   readonly decodeProblems?: readonly string[];
   readonly patchType?: string | undefined;
-  /** Allows a very long list to be returned in pages (`CoreResponse.remainingPages`), so that it is never fully in memory. */
+  /**
+   * Allows a very long list to be returned in pages (`CoreResponse.remainingPages`), so that it is never fully in
+   * memory.
+   */
   readonly allowsStreaming?: boolean;
   /**
-   * The Raft term of the calling controller, used as a fencing token. If set, writes are rejected unless it is the
+   * The Raft term of the calling controller, used as a fencing token. If set, writes are rejected unless this is the
    * current leader's term, so a former leader cannot write.
    */
   readonly term?: number | undefined;

@@ -57,7 +57,8 @@ export async function loadCa(pki: Pki, options: CredentialOptions): Promise<KeyP
   if (typeof stored === "object") return stored;
   const { disk, dataDir } = options;
   const files = pathsOf(dataDir, "ca");
-  // The server certificate is issued after the CA is written, so if it exists, clients may already trust the CA.
+  // The server certificate is issued after the CA is written, so if the server certificate exists, clients may already
+  // trust the CA.
   if ((await disk.exists(files.certificate)) || (await disk.exists(pathsOf(dataDir, "apiserver").certificate)))
     throw new CaError(
       `Cannot use the cluster's certificate authority: ${files.certificate} ${stored === "mismatch" ? `does not belong to ${files.key}` : `or ${files.key} is missing`}. ` +
@@ -103,7 +104,7 @@ export async function loadPeerIdentity(pki: Pki, nodeName: string, options: Cred
     return { ...stored, publicKeySha256 };
   }
   const { certificate, key } = pathsOf(options.dataDir, "peer");
-  // The certificate is written last, so without it no peer has seen the key yet.
+  // The certificate is written last, so if the certificate is missing, no peer has seen the key yet.
   if (await options.disk.exists(certificate))
     throw new CaError(
       `Cannot use this server's peer key: ${certificate} ${stored === "mismatch" ? `does not belong to ${key}` : `exists, but ${key} is missing`}. ` +

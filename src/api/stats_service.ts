@@ -1,7 +1,7 @@
 import type { Forecast, TimeSeries, TimeSeriesQuery } from "../additions/wherry_api/metrics/forecast.ts";
 import type { ClosedRoute } from "../additions/wherry_api/networking/closed_route.ts";
 
-/** Authorizes one read of API objects. Throws StatusError 403 if the user is not allowed to make it. */
+/** Authorizes one read of API objects. Throws StatusError 403 if the user is not allowed to read those objects. */
 export type ReadCheck = (read: {
   readonly verb: "get" | "list";
   readonly group: string;

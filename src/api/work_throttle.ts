@@ -21,7 +21,8 @@ export class WorkThrottle {
   }
 
   /**
-   * Resolves when it is the caller's turn. The caller's task is the synchronous work from then until its next `await`.
+   * Resolves when the caller may run its task. The caller's task is the synchronous work from then until its next
+   * `await`.
    */
   acquire(user: string): Promise<void> {
     return new Promise((begin) => {

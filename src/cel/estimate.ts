@@ -28,7 +28,7 @@ interface ExprEstimate {
 
 const zero = exactly(0);
 
-/** The minimum and maximum cost of the expression for any input within these sizes, by cel-go's rules. */
+/** Returns the expression's minimum and maximum cost for any input within `sizes`, by cel-go's rules. */
 export function estimateCost(checked: CheckedExpression, sizes: Sizes): Range {
   return new Estimator(checked, sizes).visit(checked.expr).cost;
 }

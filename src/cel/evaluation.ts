@@ -10,7 +10,8 @@ export class CostExceeded extends Error {
 }
 
 /**
- * Thrown to abort an evaluation that needs an asynchronous result. The evaluation is repeated when `pendingDecision` resolves.
+ * Thrown to abort an evaluation that needs an asynchronous result. The evaluation is repeated when `pendingDecision`
+ * resolves.
  */
 export class Suspended extends Error {
   override readonly name = "Suspended";
@@ -39,7 +40,7 @@ export class AccessDecisionCache implements AccessChecker {
 /**
  * The maximum number of work steps per evaluation, which Wherry enforces in addition to the cost limit. One step is
  * about one item compared, one character written, or 16 characters scanned. Kubernetes' cost model treats some of these
- * as free, so without this limit they could take seconds or exhaust memory.
+ * operations as free, so without this limit they could take seconds or exhaust memory.
  */
 const maxWork = 10_000_000;
 

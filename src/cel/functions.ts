@@ -54,8 +54,8 @@ type Implementation = (...args: never[]) => Value;
 /**
  * A set of CEL functions, declared by signature. `"string.startsWith(string) -> bool"` is a member function,
  * `"size(list(A)) -> int"` is a global function, and `"global sets.contains(...)"` is a global function with a dot in
- * its name. An implementation receives the call's arguments, followed by the current `CallContext`. The arguments match the
- * signature and are never errors.
+ * its name. An implementation receives the call's arguments, followed by the current `CallContext`. The arguments match
+ * the signature and are never errors.
  */
 export class Library {
   readonly overloads: Overload[] = [];

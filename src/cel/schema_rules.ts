@@ -142,8 +142,8 @@ function messageProgram(environment: Environment, source: string): Program | str
 }
 
 /**
- * The value at the same path before an update. `isCorrelated` is false if the new value cannot be matched to an old one, as in
- * a list without keys.
+ * The value at the same path before an update. `isCorrelated` is false if the new value cannot be matched to an old
+ * one, as in a list without keys.
  */
 interface OldValue {
   readonly value: unknown;

@@ -98,7 +98,7 @@ export async function validate(plugins: readonly AdmissionPlugin[], request: Adm
   }
 }
 
-/** A plugin's denial in Kubernetes' format: `pods "web" is forbidden: WHY`. */
+/** A plugin's denial in Kubernetes' format: `pods "web" is forbidden: REASON`. */
 export function admissionForbidden(
   { kind, name, object }: Pick<AdmissionRequest, "kind" | "name" | "object">,
   why: string,

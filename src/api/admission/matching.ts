@@ -21,8 +21,8 @@ type Selector = DeepReadonly<LabelSelector> | undefined;
 
 /**
  * The identity that Wherry uses to prepare a store restored from a backup, before the API listens. It bypasses
- * webhooks, because at that point they can neither run nor be deleted. The identity is compared by reference, so a
- * client cannot obtain it through credentials or impersonation.
+ * webhooks, because at that point no webhook server can run, and no client can delete a webhook configuration. The
+ * identity is compared by reference, so a client cannot obtain it through credentials or impersonation.
  */
 export const takeoverIdentity: Identity = { name: "system:wherry", groups: ["system:masters", "system:authenticated"] };
 

@@ -142,7 +142,7 @@ function nodeProblem(quotedNode: string, { operation, object, old, identity }: A
   if (operation === "DELETE" || object === undefined) return undefined;
   const [node, before] = [object as Node, old as DeepReadonly<Node> | undefined];
   // A kubelet may not change taints. A Wherry agent may change the taints that it declared with --node-taint, because
-  // it applies that flag at every start.
+  // the agent applies that flag at every start.
   const isTaintChangeAllowed = (from: DeepReadonly<Node>) =>
     agentNameOf(identity) === undefined
       ? equalJson(node.spec?.taints ?? [], from.spec?.taints ?? [])

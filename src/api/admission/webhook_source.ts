@@ -27,7 +27,9 @@ export class WebhookSource<Webhook extends MutatingWebhook | ValidatingWebhook> 
     return this.#configurations.ensureLoaded();
   }
 
-  /** Returns all webhooks in call order. The result is cached until a configuration changes. Call `ensureLoaded` first. */
+  /**
+   * Returns all webhooks in call order. The result is cached until a configuration changes. Call `ensureLoaded` first.
+   */
   hooks(): readonly Hook<Webhook>[] {
     const { version } = this.#configurations;
     if (version === this.#cachedVersion) return this.#hooks;

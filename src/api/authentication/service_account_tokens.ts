@@ -17,7 +17,7 @@ const deletionLeewayMs = 60_000;
 /**
  * The expirationSeconds that the ServiceAccount admission plugin sets in a pod's token volume. A pod's token that is
  * requested with exactly this value is actually valid for a year, because some clients read their token file only once.
- * The kubelet still renews it as if it were valid for an hour. This matches Kubernetes'
+ * The kubelet still renews the token as if it were valid for an hour. This matches Kubernetes'
  * --service-account-extend-token-expiration.
  */
 export const podTokenSeconds = 3607;

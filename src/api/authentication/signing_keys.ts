@@ -136,8 +136,8 @@ export class SigningKeys {
   }
 
   /**
-   * Adds a new signing key. If another server added a key first, the transaction has no effect and the caller reads the
-   * other server's key.
+   * Adds a new signing key. If another server added a key first, the transaction has no effect and `#load` then reads
+   * the other server's key.
    */
   async #addKey(stored: StoredKeys | undefined, expectedRevision: number): Promise<void> {
     const { store, clock, random } = this.#options;

@@ -41,7 +41,7 @@ export function requestToken({ tokens, objects, audiences: defaultAudiences }: T
     if (expirationSeconds < minSeconds) addError("may not specify a duration less than 10 minutes");
     if (expirationSeconds > maxSeconds) addError("may not specify a duration larger than 2^32 seconds");
     // Attestations require a token that is bound to a webhook configuration. Kubernetes allows that binding only behind
-    // a feature gate, which is off here, so `resolveBoundObjects` rejects it below.
+    // a feature gate, which is off in Wherry, so `resolveBoundObjects` rejects such a binding.
     const { attestations } = tokenRequest.spec;
     const detail = "attestations may only be specified with a webhook bound object reference";
     if (attestations && !boundObjectRef?.kind?.endsWith("WebhookConfiguration"))

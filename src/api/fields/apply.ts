@@ -108,7 +108,8 @@ async function pruneOmittedFields(
   const lastSet = withNamedFields(schema, lastEntry.set);
   let prunedObject: Readonly<Fields> = withoutFields(schema, unprunedInLastVersion, lastSet);
 
-  // Add back the fields that any manager owns, including those in this applier's new configuration.
+  // The step above removed all fields that the applier owned. Add back the fields that any manager owns, including
+  // those in this applier's new configuration.
   const ownedByVersion = new Map<string, FieldSet>();
   for (const { apiVersion, set } of managerEntries)
     ownedByVersion.set(apiVersion, union(ownedByVersion.get(apiVersion) ?? emptySet, set));

@@ -199,7 +199,8 @@ export function entriesAfterUpdate(
     if (set === entry.set) result.push(entry);
     else if (!isEmptySet(set)) result.push({ ...entry, set });
   }
-  // With this order of operations, a manager that changes only its own fields keeps the same set instance.
+  // Subtract the removed fields first, then add the changed fields. A manager that changes only fields that it already
+  // owns then keeps the same FieldSet instance, so no copy is made.
   const set = union(updaterEntry ? difference(updaterEntry.set, removed) : emptySet, changed);
   if (!isEmptySet(set)) result.push({ ...updater, set, time: isEmptySet(changed) ? updaterEntry?.time : time });
   return limitUpdateEntries(result);

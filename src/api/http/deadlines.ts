@@ -6,7 +6,7 @@ const tickMs = 250;
 export class Deadlines {
   readonly #clock: Clock;
   /**
-   * The deadlines, in no particular order. Expired and cancelled ones stay until the next tick. See
+   * The deadlines, in no particular order. Expired and cancelled deadlines stay in the array until the next tick. See
    * `lib/in_flight_map.ts` for why a Set is unsuitable for entries that come and go this quickly.
    */
   #deadlines: Deadline[] = [];

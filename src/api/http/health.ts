@@ -2,8 +2,8 @@ import { describeError } from "../../env/log.ts";
 import { textResponse } from "./respond.ts";
 
 /**
- * A named check that /readyz runs. If `affectsLiveness` is true, /livez and /healthz run it too, and its failure means that the
- * server should be restarted.
+ * A named check that /readyz runs. If `affectsLiveness` is true, /livez and /healthz run it too, and its failure means
+ * that the server should be restarted.
  */
 export interface HealthCheck {
   readonly name: string;

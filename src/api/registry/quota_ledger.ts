@@ -49,8 +49,8 @@ export class QuotaLedger {
 
   /**
    * Performs the write by calling `commit` with the quota updates added to the transaction. Throws Forbidden if a quota
-   * does not allow the write. Returns the outcome of `commit`, where `isCommitted: false` means that the object or another
-   * compared key has changed.
+   * does not allow the write. Returns the outcome of `commit`, where `isCommitted: false` means that the object or
+   * another compared key has changed.
    */
   async commit(
     kind: AnyKind,
@@ -81,7 +81,7 @@ export class QuotaLedger {
     commit: (change: ObjectChange) => Promise<CommitResult>,
   ): Promise<CommitResult> {
     // If the cache has no quota for the namespace, skip the read: the transaction's comparison detects a newly created
-    // quota. If it has one, read the quotas from the store, so that stale usage never rejects a write.
+    // quota. If the cache has a quota, read the quotas from the store, so that stale usage never rejects a write.
     let quotas = cachedQuotas.length === 0 ? cachedQuotas : await this.#readQuotas(namespace);
     for (let attempt = 1; ; attempt++) {
       const puts = this.#planUsageUpdates(kind, quotas, quotaChange);

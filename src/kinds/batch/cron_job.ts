@@ -59,7 +59,7 @@ function checkSchedule(schedule: string, timeZone: string | undefined, old: stri
   const problem = scheduleProblem(schedule);
   const errors = problem === undefined ? [] : [invalidValue(path, schedule, problem)];
   if (!schedule.includes("TZ")) return errors;
-  // A CronJob whose stored schedule already has TZ may keep it.
+  // A CronJob whose stored schedule already has a "TZ=" prefix may keep the prefix.
   if (old?.includes("TZ") !== true)
     errors.push(invalidValue(path, schedule, "cannot use TZ or CRON_TZ in schedule, use timeZone field instead"));
   else if (timeZone !== undefined)

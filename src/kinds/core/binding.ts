@@ -31,7 +31,7 @@ export const bindingKind = defineKind<typeof Binding>({
     if (target.kind && target.kind !== "Node")
       errors.push(notSupportedValue("target.kind", target.kind, ["Node", "<empty>"]));
     errors.push(...requireName(dnsSubdomainProblems, target.name, "target.name"));
-    // Validate the annotations and labels, because they are copied to the pod.
+    // Validate the annotations and labels, because Kubernetes copies them to the pod.
     errors.push(...validateAnnotations(metadata?.annotations, "metadata.annotations"));
     return [...errors, ...validateLabels(metadata?.labels, "metadata.labels")];
   },

@@ -156,7 +156,7 @@ export const persistentVolumeKind = defineKind<typeof PersistentVolume>({
     const errors = validatePersistentVolumeSpec(spec ?? {}, "spec");
     if (old === undefined) return errors;
     // While Wherry moves a local volume to another node, the path and node affinity may change. This lets one update
-    // move the volume. Deleting and re-creating it instead could be interrupted halfway.
+    // move the volume. Deleting and re-creating the PersistentVolume instead could be interrupted halfway.
     const local = isRelocating(old) && old.spec.local !== undefined ? spec?.local : undefined;
     const baselineSpec = local === undefined ? old.spec : { ...old.spec, local, nodeAffinity: undefined };
     return [...errors, ...validateVolumeUpdate(spec ?? {}, baselineSpec)];

@@ -14,8 +14,8 @@ export function includesOrWildcard(list: readonly string[], requested: string): 
 }
 
 /**
- * Whether a rule's resource list covers `resourcePath` (a resource or "resource/subresource"). "*" covers every resource and
- * subresource. "*" followed by "/scale" covers that subresource of every resource.
+ * Whether a rule's resource list covers `resourcePath` (a resource or "resource/subresource"). "*" covers every
+ * resource and subresource. "*" followed by "/scale" covers that subresource of every resource.
  */
 export function coversResource(list: readonly string[], resourcePath: string): boolean {
   if (includesOrWildcard(list, resourcePath)) return true;

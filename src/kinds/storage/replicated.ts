@@ -1,7 +1,8 @@
 /**
  * Defines volumes of the `replicated` StorageClass: the class parameters, the PersistentVolume, and the replica record
  * that stores the replication state. The holder is the node whose pods write to the volume, and the standby is the node
- * that receives copies. See src/additions/volumes/replication/DESIGN.md.
+ * that receives copies. An epoch is the period during which one node is the holder. A group is a set of volumes that
+ * workloads use together. See src/additions/volumes/replication/DESIGN.md.
  */
 import * as z from "zod/mini";
 import type { PersistentVolume } from "../core/persistent_volume.ts";
@@ -27,7 +28,10 @@ export const copyIntervalMs = 10_000;
  * sets `copiedAt` in the record, even if the state is still Protected.
  */
 export const stallMs = 25_000;
-/** How long the record stays in Fencing: the holder's lease (15 s), its watchdog (10 s) and a margin (5 s). */
+/**
+ * How long the record stays in the state Fencing, to ensure that the holder has stopped writing. It is the sum of the
+ * holder's lease (15 s), its watchdog (10 s) and a margin (5 s).
+ */
 export const fencingMs = 30_000;
 const defaultMaxLossMs = 60_000;
 const minMaxLossMs = 2 * copyIntervalMs;
@@ -35,7 +39,7 @@ const minMaxLossMs = 2 * copyIntervalMs;
 type StringMap = Readonly<Record<string, string>>;
 
 export interface ReplicationParameters {
-  /** How long after the holder fails the standby takes over. Undefined if promotion is manual. */
+  /** The delay between the holder's failure and the standby's promotion. Undefined if promotion is manual. */
   readonly failoverAfterMs: number | undefined;
   /**
    * The maximum acceptable data loss. If the copy is missing writes older than this, the volume is Behind and does not
@@ -124,7 +128,9 @@ const ReplicaRecord = z.object({
    * is used alone.
    */
   group: z.optional(z.array(z.string())),
-  /** True once the holder has sent a simultaneous snapshot of the whole group to a standby that retains such sets. */
+  /**
+   * True once the holder has sent a simultaneous snapshot of the whole group to a standby that retains group snapshots.
+   */
   copiedTogether: z.optional(z.boolean()),
   /**
    * Identifies a copy that is identical to the volume while the volume is idle. Failing over to this copy loses no

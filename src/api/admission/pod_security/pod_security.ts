@@ -14,7 +14,7 @@ import { type Policy, policyOf } from "./policy.ts";
 import { levels, type Standard, standardText, violationsOf } from "./standards.ts";
 
 const annotationPrefix = "pod-security.kubernetes.io/";
-/** The path of the pod template in each workload resource. */
+/** The path of the pod template in each workload resource, keyed by "PLURAL.GROUP". */
 const templatePaths: ReadonlyMap<string, readonly string[]> = new Map([
   ["podtemplates.", ["template"]],
   ["replicationcontrollers.", ["spec", "template"]],

@@ -32,8 +32,8 @@ const compiledPolicies = new WeakMap<MutatingAdmissionPolicySpec, CompiledMutati
 
 /**
  * Applies the policies in order, so that each policy sees the changes of the previous ones. Throws StatusError if a
- * policy fails and its failurePolicy is not Ignore. `reinvocation` tracks which policies must run again if admission makes a
- * second pass.
+ * policy fails and its failurePolicy is not Ignore. `reinvocation` tracks which policies must run again if admission
+ * makes a second pass.
  */
 export async function mutateObject(
   boundPolicies: readonly BoundMutatingPolicy[],

@@ -3,7 +3,10 @@ import { Library } from "../../../cel/functions.ts";
 import { dyn, objectOf, string, type Type } from "../../../cel/types.ts";
 import { CelError, ListValue, PlainMap, type Value } from "../../../cel/values.ts";
 
-/** The values that mutating policies build: `Object{spec: Object.spec{...}}` and `JSONPatch{op: ..., path: ...}`. */
+/**
+ * The CEL values that the expressions of mutating policies build: `Object{spec: Object.spec{...}}` and `JSONPatch{op:
+ * ..., path: ...}`.
+ */
 class StructValue extends PlainMap {
   override readonly typeName: string;
   constructor(typeName: string, fields: ReadonlyMap<string, Value>) {

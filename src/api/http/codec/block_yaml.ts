@@ -56,7 +56,8 @@ class BlockReader {
   readonly #limits: Limits;
   readonly duplicates: { key: string; offset: number }[] = [];
   /**
-   * The offset of the next character. After `#skipToNextToken`, that character is never a space, a comment or a line break.
+   * The offset of the next character. After `#skipToNextToken`, that character is never a space, a comment or a line
+   * break.
    */
   #offset = 0;
   /** The column of `#offset`, or -1 at the end of the text. */
@@ -195,8 +196,8 @@ class BlockReader {
   }
 
   /**
-   * Parses the node at `#offset`. `parentColumn` is the parent node's column. The node must be indented further, unless it
-   * is a list.
+   * Parses the node at `#offset`. `parentColumn` is the parent node's column. The node must be indented further, unless
+   * it is a list.
    */
   #parseNode(parentColumn: number, depth: number): unknown {
     if (this.#isAtListItem()) return this.#parseList(this.#column, depth + 1);

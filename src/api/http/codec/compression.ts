@@ -1,8 +1,8 @@
 import { parseAccept } from "./negotiate.ts";
 
 /**
- * The minimum response size to compress, as in kube-apiserver. Compressing less is not worthwhile, because most clients
- * are on a fast network.
+ * The minimum response size to compress, as in kube-apiserver. Compressing smaller responses is not worthwhile, because
+ * most clients are on a fast network.
  */
 const minBytes = 128 * 1024;
 /**
@@ -15,7 +15,7 @@ const minBytesForConsole = 1024;
 export function compressResponse(request: Request, response: Response): Response {
   const length = response.headers.get("content-length");
   const threshold = request.headers.has("x-wherry-console") ? minBytesForConsole : minBytes;
-  // Check the length before accessing `response.body`, because that converts a buffered response into a stream.
+  // Check the length before accessing `response.body`, because the access converts a buffered response into a stream.
   if ((length !== null && Number(length) < threshold) || response.body === null) return response;
   if (!acceptsGzip(request.headers.get("accept-encoding"))) return response;
   const headers = new Headers(response.headers);

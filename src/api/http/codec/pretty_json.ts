@@ -11,7 +11,7 @@ export function wantsPretty(url: URL): boolean {
 /** Indents a JSON response if the client requested it. Other responses are returned unchanged. */
 export async function prettyPrinted(url: URL, pendingResponse: Response | Promise<Response>): Promise<Response> {
   const response = await pendingResponse;
-  // Check this before accessing `response.body`, because that converts a buffered response into a stream.
+  // Check the URL before accessing `response.body`, because the access converts a buffered response into a stream.
   if (!wantsPretty(url)) return response;
   if (response.headers.get("content-type") !== "application/json" || response.body === null) return response;
   const headers = new Headers(response.headers);

@@ -111,8 +111,8 @@ function definitionName({ custom, schema, group, version, kind }: AnyKind): stri
 }
 
 /**
- * Collects the definitions of one OpenAPI document. A message is the schema of a struct type. Adding one also adds the
- * messages that it refers to.
+ * Collects the definitions of one OpenAPI document. A message is the schema of a struct type. Adding a message also
+ * adds the messages that it refers to.
  */
 export class SchemaCollection {
   readonly #schemas: Record<string, JsonSchema> = {};

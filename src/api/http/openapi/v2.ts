@@ -24,8 +24,8 @@ export function definitionsOf(kinds: readonly AnyKind[], descriptions: Descripti
 }
 
 /**
- * Encodes the document as JSON or protobuf. `encodeDefinitions` encodes one set of definitions, and `assembleDocument` assembles the full
- * document from such encoded sets.
+ * Encodes the document as JSON or protobuf. `encodeDefinitions` encodes one set of definitions, and `assembleDocument`
+ * assembles the full document from such encoded sets.
  */
 export interface DocumentEncoding {
   readonly contentType: string;

@@ -48,8 +48,9 @@ export interface ServiceEndpoint {
 }
 
 /**
- * Returns the ready endpoints of a Service port. To spread the load, the list is rotated by `randomFraction`, a random number
- * from 0 to 1. `port` is a number, a name or "". Throws StatusError 503 if the Service has no port with that number.
+ * Returns the ready endpoints of a Service port. To spread the load, the list is rotated by `randomFraction`, a random
+ * number from 0 to 1. `port` is a number, a name or "". Throws StatusError 503 if the Service has no port with that
+ * number.
  */
 export async function serviceEndpoints(
   reader: ObjectReader,

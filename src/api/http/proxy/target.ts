@@ -29,8 +29,8 @@ export function parseProxyName(text: string): ProxyName | undefined {
 export type ProxyTarget = { readonly origin: string } | { readonly kubeletNodeName: string };
 
 /**
- * Resolves a proxy URL to its destination. `randomFraction` is a random number from 0 to 1 that selects among a Service's
- * endpoints. Throws StatusError with Kubernetes' messages.
+ * Resolves a proxy URL to its destination. `randomFraction` is a random number from 0 to 1 that selects among a
+ * Service's endpoints. Throws StatusError with Kubernetes' messages.
  */
 export async function proxyTarget(
   options: HttpOptions,

@@ -73,7 +73,7 @@ class ListWriter {
     this.#itemBytes += item.length + 1;
   }
 
-  /** Returns what was added since the last call, followed by `tail`. */
+  /** Returns the JSON of the items that were added since the last call, followed by `tail`. */
   takeChunk(tail = noBytes): Uint8Array<ArrayBuffer> {
     const chunk = new Uint8Array(this.#head.length + this.#itemBytes + tail.length);
     chunk.set(this.#head);

@@ -48,7 +48,7 @@ export async function serveTunnel(
     },
   });
   try {
-    // Copy the message, because frames share its memory and a stream may queue them.
+    // Copy the message, because the parsed SPDY frames are views of its buffer, and a stream may queue those frames.
     for await (const message of connection.messages) await session.receive(message.slice());
     connection.close(1000);
   } finally {
@@ -77,7 +77,8 @@ async function forward(
       .then(() => {
         queuedBytes -= bytes.length;
       });
-    // Apply backpressure only if too much data is queued, because it also stalls the session's other connections.
+    // Apply backpressure only if too much data is queued, because backpressure also stalls the session's other
+    // connections.
     return queuedBytes > maxQueuedBytes ? pendingWrites.then(() => undefined) : undefined;
   };
   dataStream.onEnd = (reset) => {

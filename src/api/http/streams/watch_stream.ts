@@ -46,7 +46,7 @@ export async function watchResponse(options: WatchStreamOptions): Promise<Respon
   const startDrainTimeout = () => {
     if (isFinished) return;
     isFinished = true;
-    // This has no effect if the response has been completely written by then.
+    // The abort has no effect if the response has been completely written by then.
     clock.schedule(drainTimeoutMs, () => response && abortResponse(response));
   };
   const end = () => abortController.abort();
@@ -71,7 +71,7 @@ export async function watchResponse(options: WatchStreamOptions): Promise<Respon
   }
   const firstEvent = events.next();
   // An invalid request fails quickly and gets an HTTP status. A 410 is sent as an ERROR event instead, because clients
-  // expect it there.
+  // expect a 410 in the event stream.
   const earlyFailure = firstEvent.catch((error: unknown) => {
     if (!(error instanceof StatusError) || error.code !== 410) throw error;
   });

@@ -152,7 +152,7 @@ export class ServiceAllocator implements ValueAllocator {
     const addresses = spec.clusterIPs ?? [spec.clusterIP];
     spec.clusterIPs = addresses;
     for (const address of addresses) {
-      // A Service keeps its address even if the range is terminating.
+      // A Service keeps its address even if the ServiceCIDR that contains the address is terminating.
       if (existingClaims.has(addressPrefix + address)) continue;
       const number = parseIpv4(address);
       const containsAddress = ({ first, last }: NumberRange) =>

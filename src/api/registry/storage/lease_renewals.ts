@@ -22,8 +22,7 @@ interface Renewal {
 /**
  * Keeps node Lease renewals in memory instead of writing each one to the store (see DESIGN.md for the consequences). An
  * in-memory renewal is the stored Lease with a newer spec.renewTime and the same resourceVersion. This server cannot
- * see the renewals in another server's memory. So, while it is connected to another server, it reports that server's
- * own Lease as just renewed.
+ * see the renewals in another server's memory. So it reports the Lease of each connected server's node as just renewed.
  */
 export class LeaseRenewals {
   readonly #clock: Clock;
@@ -55,7 +54,7 @@ export class LeaseRenewals {
 
   /**
    * If `desired` differs from `stored` only in renewTime, keeps it in memory and returns its entry. Returns undefined
-   * if it must be written to the store instead.
+   * if `desired` must be written to the store instead.
    */
   renewInMemory(stored: Entry, desired: StoredObject): Entry | undefined {
     if (!stored.key.startsWith(nodeLeasePrefix)) return undefined;

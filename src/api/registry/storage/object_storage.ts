@@ -231,7 +231,7 @@ export class ObjectStorage {
       return { isCommitted: true, revision: response.revision, entry: undefined };
     }
     const cached = this.#cache.get(name);
-    // The watch may have decoded this revision already. If so, share that object.
+    // The store watch (watch/hub.ts) may have decoded this revision already. If so, share that object.
     if (cached && cached.modRevision >= response.revision) {
       if (cached.modRevision === response.revision)
         return { isCommitted: true, revision: response.revision, entry: cached };
@@ -283,7 +283,7 @@ export class ObjectStorage {
 
   /**
    * Re-encrypts one value, and resolves to whether it was rewritten. If the comparison fails, a concurrent write has
-   * already encrypted it with the newest key.
+   * already encrypted the value with the newest key.
    */
   async #reencryptValue({ key, value, modRevision, lease }: KeyValue): Promise<boolean> {
     const name = keyText(key);

@@ -22,7 +22,10 @@ import { updateObject } from "../verbs/update.ts";
 const evictionKind = { group: "policy", version: "v1", kind: "Eviction" };
 /** The maximum number of attempts if the pod keeps changing between the check and the deletion. */
 const maxAttempts = 20;
-/** If this many evictions are unconfirmed, the disruption controller is assumed to be broken. */
+/**
+ * The size limit of a budget's status.disruptedPods, which lists the evictions that the disruption controller has not
+ * yet seen. Beyond this limit, the controller is assumed to be broken, and evictions are rejected.
+ */
 const maxDisruptedPods = 2000;
 
 /**

@@ -103,8 +103,8 @@ function numberOf(text: string | undefined): number | undefined {
 
 /**
  * Deletes the object, or marks it for deletion if it has a grace period or finalizers. Throws NotFound, Forbidden, or
- * Conflict if a precondition fails. Set `skipsAdmission` to skip admission if the deletion is part of an eviction that was
- * already admitted.
+ * Conflict if a precondition fails. Set `skipsAdmission` to skip admission if the deletion is part of an eviction that
+ * was already admitted.
  */
 export async function deleteObject(
   registry: Registry,

@@ -37,10 +37,10 @@ export function patchedObject(kind: AnyKind, old: StoredObject, patch: Patch, wa
     if (stored?.problems.length) return patchedObject(kind, stored.object as StoredObject, patch, warnings);
     throw invalid(kind, old.metadata.name, [invalidValue("patch", patch.body, error.message)]);
   }
-  // Drop the resourceVersion that came from the stored object, because a patch without one applies to any revision.
-  // This also drops it if the patch itself specified the current resourceVersion. That is safe: after a concurrent
-  // write, the patch is applied again, its resourceVersion is then outdated and kept, and the write fails with a
-  // conflict.
+  // Drop the resourceVersion that came from the stored object, because a patch that specifies no resourceVersion
+  // applies to any revision. A patch that specifies the current resourceVersion loses it here too. That is safe: after
+  // a concurrent write, the patch is applied again to the newer object. The two resourceVersions then differ, so the
+  // patch's value is kept and causes a conflict.
   if (object.metadata.resourceVersion === old.metadata.resourceVersion) delete object.metadata.resourceVersion;
   return object;
 }

@@ -64,8 +64,8 @@ interface PagedList {
 
 /**
  * Lists objects. If more than `maxBuffered` objects must be scanned, only the first page is in `list`, and the others
- * are streamed through `remainingPages`. Kinds with several API versions are never streamed, because a conversion could fail
- * midway.
+ * are streamed through `remainingPages`. Kinds with several API versions are never streamed, because a conversion could
+ * fail midway.
  */
 export async function listWithStreaming(
   registry: Registry,

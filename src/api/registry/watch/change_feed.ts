@@ -71,8 +71,8 @@ export class ChangeFeed implements PacedListener {
 
   #onConverted(event: HubEvent): void {
     this.#enqueue(event);
-    // Resume the subscription after the last pending conversion. Normally the client does that by emptying its queue,
-    // but the queue stays empty if the converted events were filtered out.
+    // Resume the subscription after the last pending conversion. Normally the subscription resumes when the client
+    // empties its queue, but the queue stays empty if the converted events were filtered out.
     if (this.#converter?.queuedCount === 1) this.resume();
   }
 

@@ -165,8 +165,8 @@ export class WatchHub {
     for (const stored of events) {
       const feed = this.#feeds.get(resourcePrefixOf(storeNameOf(stored.kv)));
       if (feed === undefined) {
-        // The store deletes expired Kubernetes Events by itself. Without this, they would stay in the cache of decoded
-        // objects.
+        // The store deletes expired Kubernetes Events by itself. Evict them here, or they would stay in the cache of
+        // decoded objects.
         if (stored.type === "delete") this.#storage.evictFromCache(stored.kv);
         continue;
       }

@@ -58,8 +58,8 @@ export class ObjectFollower {
   }
 
   /**
-   * Lists the objects under `prefix` and then watches them. Retries instead of throwing. `lastSeenObjects` has the last state of
-   * each object that was passed to the follower.
+   * Lists the objects under `prefix` and then watches them. Retries instead of throwing. `lastSeenObjects` has the last
+   * state of each object that was passed to the view.
    */
   async #listAndWatch(prefix: string, lastSeenObjects: Map<string, StoredObject>): Promise<void> {
     const { storage, hub, clock, log } = this.#options;

@@ -40,7 +40,8 @@ export class WatchFilter {
 
 /**
  * Shares one WatchFilter among all watches with the same kind, namespace and selectors. With many watchers, CPU cache
- * misses limit event delivery, and each separate filter would put about a dozen more objects on that path.
+ * misses limit the speed of event delivery. Each separate filter would add about a dozen heap objects that must be read
+ * for every event.
  */
 export class WatchFilters {
   /**

@@ -38,7 +38,10 @@ export class WatchedObjects {
     return this.#loading;
   }
 
-  /** The objects in a namespace, or the cluster-scoped objects by default. Call `ensureLoaded` first. */
+  /**
+   * Returns a namespace's objects by name. Without a namespace, returns the cluster-scoped objects. Call `ensureLoaded`
+   * first.
+   */
   byName(namespace = ""): ReadonlyMap<string, StoredObject> {
     return this.#objects?.get(namespace) ?? noObjects;
   }

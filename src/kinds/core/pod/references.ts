@@ -7,9 +7,9 @@ export interface PodReferences {
   readonly configMaps: ReadonlySet<string>;
   readonly claims: ReadonlySet<string>;
   readonly serviceAccount: string;
-  /** The CSI drivers of its inline volumes. */
+  /** The CSI drivers of the pod's inline volumes. */
   readonly drivers: ReadonlySet<string>;
-  /** The explicit audiences of its projected service account tokens. */
+  /** The explicit audiences of the pod's projected service account tokens. */
   readonly audiences: ReadonlySet<string>;
 }
 
