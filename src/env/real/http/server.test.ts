@@ -1,4 +1,4 @@
-import { afterEach, beforeAll, expect, test } from "bun:test";
+import { afterEach, beforeAll, expect, spyOn, test } from "bun:test";
 import { connect as connectHttp2 } from "node:http2";
 import { connect as connectTls, type TLSSocket } from "node:tls";
 import { WebSocket } from "ws";
@@ -73,6 +73,20 @@ test("a dual-stack listener serves IPv6 and IPv4, and reports IPv4 peers as IPv4
     handler,
   );
   await expect(second).rejects.toThrow(`Cannot listen on 0.0.0.0:${listening.port}`);
+});
+
+test("a listener that cannot bind its port starts no timer", async () => {
+  const port = Number(new URL(await start({})).port);
+  const timeouts = { firstRequestMs: 1000, idleMs: 1000, sweepMs: 1234 };
+  const handler = { fetch: async () => new Response("ok"), upgrade: rejectUpgrade };
+  const setIntervalSpy = spyOn(globalThis, "setInterval");
+  try {
+    const second = realHttpServer(silentLog, timeouts).listen({ address: "127.0.0.1", port }, handler);
+    await expect(second).rejects.toThrow(`Cannot listen on 127.0.0.1:${port}`);
+    expect(setIntervalSpy).not.toHaveBeenCalledWith(expect.any(Function), timeouts.sweepMs);
+  } finally {
+    setIntervalSpy.mockRestore();
+  }
 });
 
 test("only a client certificate signed by the client CA identifies the peer", async () => {

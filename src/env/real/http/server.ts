@@ -76,19 +76,6 @@ async function listen(
     socket.once("close", () => connections.delete(socket));
   };
 
-  // Closes idle connections. node:http's own timeouts do not apply to the TLS sockets that are passed to it.
-  const sweepTimer = setInterval(() => {
-    const now = performance.now();
-    for (const [socket, activity] of connections) {
-      const { activeRequests, idleSince, wasUsed, session } = activity;
-      if (activeRequests > 0 || now - idleSince <= (wasUsed ? timeouts.idleMs : timeouts.firstRequestMs)) continue;
-      // HTTP/2 sends GOAWAY, so that the client retries a request that is in transit.
-      if (session) session.sendGoAway("idle for too long");
-      else socket.destroy();
-    }
-  }, timeouts.sweepMs);
-  sweepTimer.unref?.();
-
   let requestsInFlight = 0;
   let onIdle: (() => void) | undefined;
   /** Called with 1 when a request starts, and with -1 when it finishes. */
@@ -159,6 +146,20 @@ async function listen(
   else await bind(options.address);
   const address = server.address();
   const port = typeof address === "object" && address !== null ? address.port : options.port;
+
+  // Closes idle connections. node:http's own timeouts do not apply to the TLS sockets that are passed to it.
+  // The timer starts only after binding, because the caller cannot call `close` if binding fails.
+  const sweepTimer = setInterval(() => {
+    const now = performance.now();
+    for (const [socket, activity] of connections) {
+      const { activeRequests, idleSince, wasUsed, session } = activity;
+      if (activeRequests > 0 || now - idleSince <= (wasUsed ? timeouts.idleMs : timeouts.firstRequestMs)) continue;
+      // HTTP/2 sends GOAWAY, so that the client retries a request that is in transit.
+      if (session) session.sendGoAway("idle for too long");
+      else socket.destroy();
+    }
+  }, timeouts.sweepMs);
+  sweepTimer.unref?.();
 
   return {
     port,
