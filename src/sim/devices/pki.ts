@@ -62,7 +62,8 @@ export class SimulatedPki implements Pki {
   }
 
   async inspect(certificatePem: string): Promise<CertificateInfo> {
-    const info: CertificateInfo = JSON.parse(certificatePem);
+    // A chain is a series of JSON objects, and its first one is the leaf.
+    const info: CertificateInfo = JSON.parse(certificatePem.replace(/\}\{.*/s, "}"));
     return info;
   }
 
