@@ -9,11 +9,11 @@ export const pagePath = join(import.meta.dirname, "../docs/reference/ingress-ann
 const code = (names: readonly string[]) => names.map((name) => `\`${name}\``).join(", ");
 const wrapped = (text: string) => text.replace(/(.{1,120})(?: |$)/g, "$1\n").trimEnd();
 
-function treatment({ implemented, restricts, risk, noop, sameAs }: CatalogRow): string {
+function treatment({ implemented, restrictsAccess, risk, noopValues, sameAs }: CatalogRow): string {
   if (implemented) return sameAs === undefined ? "Implemented" : `Implemented as \`${sameAs}\``;
   if (risk === snippetRisk) return "Restricts access, unless the [snippet](#snippets) is harmless";
-  if (restricts) return risk === undefined ? "Restricts access" : "Restricts access, depending on the value";
-  return noop?.test("any value") ? "Harmless, no event" : "Harmless";
+  if (restrictsAccess) return risk === undefined ? "Restricts access" : "Restricts access, depending on the value";
+  return noopValues?.test("any value") ? "Harmless, no event" : "Harmless";
 }
 
 function notes({ note, onService, scope }: CatalogRow): string {

@@ -40,7 +40,7 @@ export class ApiConnection {
           },
         );
         const connection = new ApiConnection(http2, server);
-        bytes.feed(http2);
+        bytes.pipeTo(http2);
       });
       socket.once("error", reject);
     });

@@ -105,7 +105,7 @@ await stalls("snapshot read, state restored", async () => {
 let callbacks = 0;
 const ranges = 10_000;
 for (let at = 0; at < ranges; at++)
-  state.hub.watch(
+  state.watchHub.watch(
     { key: encoder.encode(`${name(at * 10)}`), end: encoder.encode(`${name(at * 10 + 9)}`) },
     { events: () => callbacks++, ended: () => undefined },
   );

@@ -28,9 +28,9 @@ export interface ControlContext {
  */
 export interface DeletionHooks {
   /** Saves a namespace and its objects of the given kinds. */
-  keepNamespace(namespace: Observed<Namespace>, kinds: readonly AnyKind[]): Promise<void>;
+  saveNamespace(namespace: Observed<Namespace>, kinds: readonly AnyKind[]): Promise<void>;
   /** Saves a PersistentVolumeClaim. */
-  keepClaim(claim: Observed<PersistentVolumeClaim>): Promise<void>;
+  saveClaim(claim: Observed<PersistentVolumeClaim>): Promise<void>;
 }
 
 export function eventRecorder(context: ControlContext, component: string): EventRecorder {

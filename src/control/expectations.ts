@@ -14,21 +14,21 @@ export class Expectations<T extends KubeObject> {
   readonly #informer: Informer<T>;
   /** The created objects, by owner key and then by UID. */
   readonly #created = new Map<string, Map<string, AnyObserved>>();
-  readonly #deleted = new Set<string>();
+  readonly #deletedUids = new Set<string>();
 
   constructor(informer: Informer<T>) {
     this.#informer = informer;
     informer.on({
       update: (object) => {
         const { metadata } = anyObserved<T>(object);
-        if (metadata.deletionTimestamp !== undefined) this.#deleted.delete(metadata.uid);
+        if (metadata.deletionTimestamp !== undefined) this.#deletedUids.delete(metadata.uid);
       },
-      delete: (object) => this.#deleted.delete(anyObserved<T>(object).metadata.uid),
+      delete: (object) => this.#deletedUids.delete(anyObserved<T>(object).metadata.uid),
     });
   }
 
   /** Records that the controller has created `object` for an owner. */
-  created(ownerKey: string, object: AnyObserved): void {
+  expectCreation(ownerKey: string, object: AnyObserved): void {
     const objects = this.#created.get(ownerKey) ?? new Map<string, AnyObserved>();
     objects.set(object.metadata.uid, object);
     this.#created.set(ownerKey, objects);
@@ -38,21 +38,21 @@ export class Expectations<T extends KubeObject> {
    * Records an expected deletion. Call this before sending the request, because the watch event may arrive before the
    * response.
    */
-  deleting(uid: string): void {
-    this.#deleted.add(uid);
+  expectDeletion(uid: string): void {
+    this.#deletedUids.add(uid);
   }
 
   /** Cancels an expected deletion. Call this if the request failed or got no response. */
-  deletionFailed(uid: string): void {
-    this.#deleted.delete(uid);
+  cancelDeletion(uid: string): void {
+    this.#deletedUids.delete(uid);
   }
 
   isBeingDeleted(uid: string): boolean {
-    return this.#deleted.has(uid);
+    return this.#deletedUids.has(uid);
   }
 
   /** Whether the cache shows everything that was created for the owner. */
-  isSettled(ownerKey: string): boolean {
+  isSatisfied(ownerKey: string): boolean {
     const objects = this.#created.get(ownerKey);
     if (objects === undefined) return true;
     for (const [uid, object] of objects) if (this.#informer.hasSeen(object)) objects.delete(uid);

@@ -17,7 +17,7 @@ import type { ObservedPod } from "./pod_state.ts";
 const maxNameLength = 63;
 
 /**
- * Creates and deletes the pods of a workload. Each write is tracked in `pending` until the cache shows it, and is
+ * Creates and deletes the pods of a workload. Each write is tracked in `expectations` until the cache shows it, and is
  * reported as an event with Kubernetes' message. Pod names are generated here rather than by the API server. If a
  * create request gets no response, the pod can then be looked up by name instead of being created twice.
  */
@@ -25,39 +25,39 @@ export class PodControl {
   readonly #client: Client;
   readonly #random: Random;
   readonly #events: EventRecorder;
-  readonly #pending: Expectations<Pod>;
+  readonly #expectations: Expectations<Pod>;
   /** Pods whose create request has an unknown outcome, by owner key. */
   readonly #unconfirmed = new Map<string, Map<string, ObjectName>>();
 
   constructor(
     { client, random }: Pick<ControlContext, "client" | "random">,
     events: EventRecorder,
-    pending: Expectations<Pod>,
+    expectations: Expectations<Pod>,
   ) {
     this.#client = client;
     this.#random = random;
     this.#events = events;
-    this.#pending = pending;
+    this.#expectations = expectations;
   }
 
   /** Whether the cache shows everything that was created for the owner. Call this before reading the cache. */
-  async isSettled(ownerKey: string): Promise<boolean> {
+  async areExpectationsSatisfied(ownerKey: string): Promise<boolean> {
     const unconfirmed = this.#unconfirmed.get(ownerKey);
     for (const [key, name] of unconfirmed ?? []) {
       try {
-        this.#pending.created(ownerKey, await this.#client.get(podKind, name));
+        this.#expectations.expectCreation(ownerKey, await this.#client.get(podKind, name));
       } catch (error) {
         if (!isNotFound(error)) throw error;
       }
       unconfirmed?.delete(key);
     }
     this.#unconfirmed.delete(ownerKey);
-    return this.#pending.isSettled(ownerKey);
+    return this.#expectations.isSatisfied(ownerKey);
   }
 
   forget(ownerKey: string): void {
     this.#unconfirmed.delete(ownerKey);
-    this.#pending.forget(ownerKey);
+    this.#expectations.forget(ownerKey);
   }
 
   /**
@@ -85,7 +85,7 @@ export class PodControl {
     const name = pod.metadata?.name ?? `${prefix}${nameSuffix(this.#random)}`;
     try {
       const created = await this.#client.create(podKind, { ...pod, metadata: { ...pod.metadata, name } });
-      this.#pending.created(keyOf(owner), created);
+      this.#expectations.expectCreation(keyOf(owner), created);
       this.#events.report(owner, "Normal", "SuccessfulCreate", `Created pod: ${name}`);
     } catch (error) {
       if (!(error instanceof StatusError && error.code < 500)) {
@@ -99,11 +99,11 @@ export class PodControl {
 
   /** Resolves when the server has accepted the deletion, or when the pod is gone already. */
   async delete(owner: AnyObserved, { metadata }: ObservedPod): Promise<void> {
-    this.#pending.deleting(metadata.uid);
+    this.#expectations.expectDeletion(metadata.uid);
     try {
       await this.#client.delete(podKind, metadata, { preconditions: { uid: metadata.uid } });
     } catch (error) {
-      this.#pending.deletionFailed(metadata.uid);
+      this.#expectations.cancelDeletion(metadata.uid);
       if (isNotFound(error)) return;
       this.#events.report(owner, "Warning", "FailedDelete", `Error deleting: ${describeError(error)}`);
       throw error;

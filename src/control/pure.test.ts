@@ -231,7 +231,7 @@ for (const [name, first, second] of scaleDownCases) {
       const plan = planReplicaSet({
         replicaSet: replicaSet("rs", { replicas: 1 }),
         pods,
-        relatedOnNode: () => relatedOnNode,
+        relatedPodCountByNode: () => relatedOnNode,
       });
       expect(plan.remove.map(({ metadata }) => metadata.name)).toEqual(["a"]);
     }
@@ -250,7 +250,10 @@ test("terminated and terminating pods are replaced, and do not count as replicas
     minReadySeconds: 30,
     template: { metadata: { labels: { app: "web" } } },
   });
-  expect(planReplicaSet({ replicaSet: set, pods, relatedOnNode: () => new Map() })).toEqual({ create: 2, remove: [] });
+  expect(planReplicaSet({ replicaSet: set, pods, relatedPodCountByNode: () => new Map() })).toEqual({
+    create: 2,
+    remove: [],
+  });
   expect(replicaSetStatus(set, pods, { reason: "FailedCreate", message: "quota" }, nowMs)).toEqual({
     replicas: 2,
     fullyLabeledReplicas: 2,
@@ -300,8 +303,8 @@ const collectionCases: readonly [
 ][] = [
   [{ a: "solid" }, false, [], { action: "keep" }],
   [{ a: "absent" }, false, [], { action: "delete", policy: "Background" }],
-  [{ a: "absent", b: "solid" }, false, [], { action: "release", from: ["a"] }],
-  [{ a: "waiting", b: "solid" }, true, [], { action: "release", from: ["a"] }],
+  [{ a: "absent", b: "solid" }, false, [], { action: "release", ownerUids: ["a"] }],
+  [{ a: "waiting", b: "solid" }, true, [], { action: "release", ownerUids: ["a"] }],
   [{ a: "waiting" }, true, [], { action: "delete", policy: "Foreground" }],
   [{ a: "waiting" }, false, [], { action: "delete", policy: "Background" }],
   [{ a: "absent" }, true, ["orphan"], { action: "delete", policy: "Orphan" }],
@@ -410,7 +413,7 @@ test("pod garbage collection selects orphaned, stuck and excess terminated pods"
   ];
   const nodeState = { isGone: (name: string) => name === "gone", isOutOfService: (name: string) => name === "off" };
   const garbage = planPodGarbage(pods, nodeState, 1);
-  expect(garbage.map(({ pod: { metadata }, lost }) => [metadata.name, lost])).toEqual([
+  expect(garbage.map(({ pod: { metadata }, isNodeGone }) => [metadata.name, isNodeGone])).toEqual([
     ["lost", true],
     ["unborn", false],
     ["ending", false],

@@ -161,7 +161,7 @@ function resolverOf(records: StaticRecords) {
   const resolver = new Resolver({ clock, forwarder, servers: () => ["192.0.2.53:53"] });
   const ports = [{ name: "", protocol: "tcp", port: 80 }];
   const services = [{ namespace: "default", name: "web", addresses: ["10.43.0.5"], ports, endpoints: [] }];
-  resolver.use(
+  resolver.setRecords(
     { domain: "cluster.local", addresses: ["10.43.0.10"], namespaces: ["default"], services, ...records },
     [],
   );

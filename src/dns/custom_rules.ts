@@ -14,7 +14,7 @@ export interface RuleResult {
   /** The response, if a rule produced one. */
   readonly reply: Reply | undefined;
   /** Turns the response for `name` into the response for the original name. */
-  restore(reply: Reply): Reply;
+  restoreReply(reply: Reply): Reply;
 }
 
 interface ZoneRules {
@@ -77,11 +77,11 @@ export class CustomRules {
     const alias = this.#aliases.get(name);
     if (rules === undefined && alias === undefined) return undefined;
     const rewritten = rewrite(rules?.rewrites ?? [], name) ?? (alias && rewrite([alias], name));
-    if (rewritten === "invalid") return { name, reply: { code: responseCode.SERVFAIL }, restore: keepReply };
+    if (rewritten === "invalid") return { name, reply: { code: responseCode.SERVFAIL }, restoreReply: keepReply };
     let reply: Reply | undefined;
     for (const template of rules?.templates ?? []) reply ??= template.respond(rewritten?.name ?? name, type);
-    if (rewritten === undefined) return reply && { name, reply, restore: keepReply };
-    return { name: rewritten.name, reply, restore: (found) => restoreReply(found, rewritten, name) };
+    if (rewritten === undefined) return reply && { name, reply, restoreReply: keepReply };
+    return { name: rewritten.name, reply, restoreReply: (found) => restoreReply(found, rewritten, name) };
   }
 
   /** True if a template has records for the name, so that a query for another type must not get NXDOMAIN. */
@@ -107,7 +107,7 @@ function rewrite(rules: readonly RewriteRule[], name: string): RewriteResult | "
     if (!isValidName(unqualified(next))) return "invalid";
     responseRewrites = [...rule.responseRewrites(current, next).toReversed(), ...(responseRewrites ?? [])];
     current = next;
-    if (rule.stops) break;
+    if (rule.stopsRewriting) break;
   }
   return responseRewrites && { name: unqualified(current), responseRewrites };
 }

@@ -45,7 +45,7 @@ describe("Forwarder", () => {
     const query = readQuery(queryOf(name, "A"));
     if (query === undefined || "code" in query) throw new Error("the query cannot be read");
     const startMs = clock.monotonicMs();
-    const pending = Array.from({ length: clients }, () => forwarder.ask(name, query, servers));
+    const pending = Array.from({ length: clients }, () => forwarder.forward(name, query, servers));
     const [reply] = await clock.complete(Promise.all(pending), 10_000);
     const [answer] = reply === undefined ? [] : (decode(Buffer.from(reply.bytes)).answers ?? []);
     const source = answer !== undefined && "data" in answer ? String(answer.data).slice(8) : `code ${reply?.code}`;
@@ -61,7 +61,7 @@ describe("Forwarder", () => {
     behaviour = { [first]: "silent", [second]: "silent" };
     const query = readQuery(queryOf("a.example", "A"));
     if (query === undefined || "code" in query) throw new Error("the query cannot be read");
-    for (let n = 0; n < 256; n++) forwarder.ask(String(n), query, servers);
+    for (let n = 0; n < 256; n++) forwarder.forward(String(n), query, servers);
     expect(await resolveName("one too many")).toBe("code undefined after 0");
     await clock.advance(3000);
     behaviour[first] = "answers";

@@ -69,7 +69,7 @@ export class Forwarder {
    * Forwards a query. Returns undefined if no server responded. Concurrent queries with the same `key` share one
    * upstream query.
    */
-  ask(key: string, query: Query, servers: readonly ServerAddress[]): Promise<UpstreamReply | undefined> {
+  forward(key: string, query: Query, servers: readonly ServerAddress[]): Promise<UpstreamReply | undefined> {
     const inFlight = this.#inFlight.get(key);
     if (inFlight !== undefined) return inFlight;
     if (this.#inFlight.size >= maxQueriesInFlight) return Promise.resolve(undefined);

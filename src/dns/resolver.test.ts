@@ -80,7 +80,7 @@ describe("the resolver", () => {
     };
     const forwarder = new Forwarder({ exchange, clock, random: new SeededRandom(1) });
     resolver = new Resolver({ clock, forwarder, servers: () => ["10.43.0.10:53", "192.0.2.53:53"] });
-    resolver.use(records, ["10.42.0.0/16", "10.43.0.0/16"]);
+    resolver.setRecords(records, ["10.42.0.0/16", "10.43.0.0/16"]);
   });
 
   describe("for a Compose service", () => {
@@ -101,7 +101,7 @@ describe("the resolver", () => {
       composeService("staging", "db", 4, "shop_default"),
     ];
     const useServices = (services: NamedService[]) =>
-      resolver.use({ ...records, namespaces: ["edge", "shop", "staging"], services }, []);
+      resolver.setRecords({ ...records, namespaces: ["edge", "shop", "staging"], services }, []);
     const resolveFromHost = async (name: string, host: number) => {
       const reply = Promise.resolve(resolver.answer(queryOf(name, "A"), "udp", `10.42.0.${host}`));
       return formatReply((await clock.complete(reply, 5000)) ?? new Uint8Array())
@@ -204,7 +204,7 @@ describe("the resolver", () => {
   test("applies record changes immediately", async () => {
     expect(await answer("web.default.svc.cluster.local")).toBe("NOERROR, web A 10.43.0.5");
     expect(await answer("web.default.svc.cluster.local")).toBe("NOERROR, web A 10.43.0.5");
-    resolver.use({ ...records, services: [] }, []);
+    resolver.setRecords({ ...records, services: [] }, []);
     expect(await answer("web.default.svc.cluster.local")).toBe("NXDOMAIN, SOA");
   });
 
@@ -243,7 +243,7 @@ describe("the resolver", () => {
     ];
     const hosts = [{ address: "192.0.2.9", names: ["nas.closed.example", "nas"] }];
     const aliases = [{ name: "shop.example.com", target: "web.default.svc.cluster.local" }];
-    resolver.use({ ...records, forwards, hosts, aliases }, []);
+    resolver.setRecords({ ...records, forwards, hosts, aliases }, []);
     for (const name of ["a.example.com", "b.deep.example.com", "example.org", "notexample.com"])
       await resolveName(name);
     expect(upstreamQueries).toEqual([
@@ -261,7 +261,7 @@ describe("the resolver", () => {
   });
 
   test("serves a cluster domain under .arpa, and still answers reverse lookups", async () => {
-    resolver.use({ ...records, domain: "k8s.home.arpa" }, ["10.43.0.0/16"]);
+    resolver.setRecords({ ...records, domain: "k8s.home.arpa" }, ["10.43.0.0/16"]);
     expect(await answer("web.default.svc.k8s.home.arpa")).toEndWith("A 10.43.0.5");
     expect(await answer("no.default.svc.k8s.home.arpa")).toBe("NXDOMAIN, SOA");
     expect(await answer("5.0.43.10.in-addr.arpa", "PTR")).toEndWith("PTR web.default.svc.k8s.home.arpa");
@@ -271,7 +271,7 @@ describe("the resolver", () => {
 
   test("follows an ExternalName for any record type, and fails if the target is invalid", async () => {
     const services = [alias("text", "text.example.com"), alias("long", `${"x".repeat(64)}.example.com`)];
-    resolver.use({ ...records, services }, []);
+    resolver.setRecords({ ...records, services }, []);
     expect(await answer("text.default.svc.cluster.local", "TXT", { over: "tcp" })).toMatch(/CNAME(.* TXT ){3}/);
     for (const type of ["A", "CNAME"] as const)
       expect(await answer("long.default.svc.cluster.local", type)).toBe("SERVFAIL");
@@ -337,7 +337,7 @@ describe("the resolver", () => {
       random: new SeededRandom(1),
     });
     const fuzzed = new Resolver({ clock, forwarder, servers: () => ["192.0.2.53:53"] });
-    fuzzed.use(records, []);
+    fuzzed.setRecords(records, []);
     const anyMessage = oneof(uint8Array({ maxLength: 80 }), corruptionsOf(query), constant(query));
     await holds(
       property(anyMessage, oneof(uint8Array({ maxLength: 80 }), corruptionsOf(upstream(query))), (message, reply) => {

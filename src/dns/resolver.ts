@@ -63,7 +63,7 @@ export class Resolver {
   }
 
   /** Replaces the records that are served. `networks` are the cluster's CIDRs. */
-  use(records: ClusterRecords, networks: readonly string[]): void {
+  setRecords(records: ClusterRecords, networks: readonly string[]): void {
     this.#packetCache.clear();
     const forwards = JSON.stringify(records.forwards ?? []);
     // The upstream servers have changed, and may give different answers.
@@ -85,7 +85,7 @@ export class Resolver {
   answer(message: Uint8Array, transport: "udp" | "tcp", client?: string): Uint8Array | Promise<Uint8Array> | undefined {
     // Replies for Compose short names depend on the client, so they must bypass the cache.
     const shortNameReply =
-      client === undefined || this.#shortNames?.isEmpty ? undefined : this.#answerShort(message, client);
+      client === undefined || this.#shortNames?.isEmpty ? undefined : this.#answerShortName(message, client);
     if (shortNameReply !== undefined) return shortNameReply;
     const nowMs = this.#options.clock.monotonicMs();
     const cached = transport === "udp" ? this.#packetCache.get(message, nowMs) : undefined;
@@ -113,7 +113,7 @@ export class Resolver {
    * Answers a query for the unqualified name (such as "db") of a Docker Compose service in one of the client's Compose
    * networks. Returns undefined for other queries.
    */
-  #answerShort(message: Uint8Array, client: string): MaybePromise<Uint8Array> | undefined {
+  #answerShortName(message: Uint8Array, client: string): MaybePromise<Uint8Array> | undefined {
     const query = readQuery(new Uint8Array(message));
     if (query === undefined || "code" in query) return undefined;
     const { name, type, udpBytes } = query;
@@ -188,7 +188,7 @@ export class Resolver {
     const cached = this.#cache.get(key, clock.monotonicMs());
     if (cached !== undefined) return cached;
     const upstreams = servers ?? this.#upstreams(this.#staticZone?.serversOf(query.name) ?? [hostServers]);
-    return forwarder.ask(key, query, upstreams).then((reply) => {
+    return forwarder.forward(key, query, upstreams).then((reply) => {
       if (reply !== undefined) this.#cache.put(key, reply, clock.monotonicMs());
       return reply && { reply, ageSeconds: 0 };
     });
@@ -208,13 +208,13 @@ export class Resolver {
   #resolve(query: Query, name: string, ruleResult: RuleResult | undefined, depth: number): MaybePromise<Reply> {
     if (ruleResult === undefined) return this.#resolveRecords(query, name, undefined, depth);
     if (ruleResult.reply !== undefined)
-      return andThen(this.#followCname(query, ruleResult.reply, depth), ruleResult.restore);
+      return andThen(this.#followCname(query, ruleResult.reply, depth), ruleResult.restoreReply);
     // As in CoreDNS, a rewritten query stays in its server block and goes to that block's upstream servers.
     const servers =
       this.#staticZone?.zoneOf(name) === "." ? [] : this.#upstreams(this.#staticZone?.serversOf(name) ?? []);
     return andThen(
       this.#resolveRecords(query, ruleResult.name, servers.length > 0 ? servers : undefined, depth),
-      ruleResult.restore,
+      ruleResult.restoreReply,
     );
   }
 

@@ -14,7 +14,7 @@ export interface ResponseRewrite {
 
 export interface RewriteRule {
   /** Whether rewriting stops after this rule. With `rewrite continue`, later rules see the rewritten name instead. */
-  readonly stops: boolean;
+  readonly stopsRewriting: boolean;
   readonly map: NameMap;
   responseRewrites(original: string, rewritten: string): readonly ResponseRewrite[];
 }
@@ -31,7 +31,7 @@ export function parseRewrite({ words, block }: Directive, patterns: PatternCompi
     matchType === "regex" ? regexMap(from, to, patterns) : literalMap(matchType, qualified(from), qualified(to));
   const { isAuto, explicit } = parseAnswerRules(rest, patterns);
   return {
-    stops: mode === "stop",
+    stopsRewriting: mode === "stop",
     map,
     responseRewrites(original, rewritten) {
       if (!isAuto && matchType !== "exact") return explicit;

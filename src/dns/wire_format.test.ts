@@ -60,7 +60,7 @@ function resolverWith(exchange: Exchange): Resolver {
   const forwarder = new Forwarder({ exchange, clock, random: new SeededRandom(1) });
   const resolver = new Resolver({ clock, forwarder, servers: () => ["192.0.2.53:53"] });
   const rules = overrideRecords("rewrite name regex (.*)\\.b\\.$ {1}.a answer auto");
-  resolver.use({ domain: "example", addresses: ["10.43.0.10"], namespaces: [], services: [], ...rules }, []);
+  resolver.setRecords({ domain: "example", addresses: ["10.43.0.10"], namespaces: [], services: [], ...rules }, []);
   return resolver;
 }
 

@@ -44,9 +44,9 @@ function routesOf(ingresses: readonly Observed<Ingress>[], { servers = ["192.0.2
 }
 
 test("the console's host is proxied to the API servers over verified HTTPS", () => {
-  const { plain, secure } = routesOf([consoleIngressIn(undefined, { [`${nginx}/ssl-redirect`]: "false" })]);
-  expect(responseFor(plain, host, "/console/")).toBe("308");
-  expect(routeFor(secure, host, "/console/")?.backends).toMatchObject([
+  const { httpHosts, httpsHosts } = routesOf([consoleIngressIn(undefined, { [`${nginx}/ssl-redirect`]: "false" })]);
+  expect(responseFor(httpHosts, host, "/console/")).toBe("308");
+  expect(routeFor(httpsHosts, host, "/console/")?.backends).toMatchObject([
     {
       protocol: "https",
       endpoints: [{ address: "192.0.2.11", port: 6443 }],
@@ -57,8 +57,8 @@ test("the console's host is proxied to the API servers over verified HTTPS", () 
 });
 
 test("the console returns 503 if the CA is missing or the Ingress is in another namespace", () => {
-  expect(responseFor(routesOf([consoleIngressIn()], { hasCa: false }).secure, host, "/")).toBe("503");
-  expect(responseFor(routesOf([consoleIngressIn("shop")]).secure, host, "/")).toBe("503");
+  expect(responseFor(routesOf([consoleIngressIn()], { hasCa: false }).httpsHosts, host, "/")).toBe("503");
+  expect(responseFor(routesOf([consoleIngressIn("shop")]).httpsHosts, host, "/")).toBe("503");
 });
 
 test("other Ingresses cannot change the routes or get the certificate of the console's host", () => {
@@ -76,10 +76,10 @@ test("other Ingresses cannot change the routes or get the certificate of the con
     }),
   ];
   const all = [...tenantIngresses, consoleIngressIn()];
-  const { secure, findings } = routesOf(all);
-  const tableOf = (hosts: typeof secure) => hosts.find(({ name }) => name === host);
-  expect(tableOf(secure)).toEqual(tableOf(routesOf([consoleIngressIn()]).secure));
-  expect(responseFor(secure, "shop.example.com", "/api")).toBe("web");
+  const { httpsHosts, findings } = routesOf(all);
+  const tableOf = (hosts: typeof httpsHosts) => hosts.find(({ name }) => name === host);
+  expect(tableOf(httpsHosts)).toEqual(tableOf(routesOf([consoleIngressIn()]).httpsHosts));
+  expect(responseFor(httpsHosts, "shop.example.com", "/api")).toBe("web");
   const reservedHostFindings = findings.filter(({ reason }) => reason === "HostReserved");
   expect(reservedHostFindings.map(({ ingress }) => ingress.metadata.name)).toEqual([
     "root",
@@ -110,7 +110,7 @@ test("a Gateway cannot serve the console's host on any port", () => {
 
 test("a sign-in request is routed to the server named in its query, with the same access control", () => {
   const ingress = consoleIngressIn(undefined, { [`${nginx}/whitelist-source-range`]: "198.51.100.0/24" });
-  const routes = routesOf([ingress], { servers: ["192.0.2.11", "192.0.2.12"] }).secure.at(-1)?.routes ?? [];
+  const routes = routesOf([ingress], { servers: ["192.0.2.11", "192.0.2.12"] }).httpsHosts.at(-1)?.routes ?? [];
   expect(
     routes.map(({ query, backends }) => [
       query?.[0]?.value,

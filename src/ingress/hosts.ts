@@ -59,7 +59,7 @@ export function ingressHosts(
     ];
     const allowedRoutes = routes.filter((route) => {
       const namespace = namespaceOfRoute(route);
-      return namespace === undefined || owners.reaches(namespace, name);
+      return namespace === undefined || owners.allowsFallbackRoutes(namespace, name);
     });
     if (!byHost.has(name) && allowedRoutes.length === routes.length) return [];
     return {

@@ -80,6 +80,8 @@ export class HostCertificates {
       ...(this.#byHost.get(name) ?? []),
     ]);
     if (wildcardNamespaces.length > 0 && this.#tlsHosts.has(host)) return true;
-    return [...exactNamespaces, ...wildcardNamespaces].some((namespace) => this.#owners.reaches(namespace, host));
+    return [...exactNamespaces, ...wildcardNamespaces].some((namespace) =>
+      this.#owners.allowsFallbackRoutes(namespace, host),
+    );
   }
 }

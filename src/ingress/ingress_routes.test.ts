@@ -21,10 +21,10 @@ const host = "shop.example.com";
 
 /** `responses` maps "HOST PATH" to the expected Service or status. */
 function expectResponses(ingresses: readonly Observed<Ingress>[], responses: Readonly<Record<string, string>>): void {
-  const { plain } = ingressRoutes(clusterOf(ingresses), nowMs);
+  const { httpHosts } = ingressRoutes(clusterOf(ingresses), nowMs);
   const found = Object.keys(responses).map((request) => {
     const [name = "", path = ""] = request.split(" ");
-    return [request, responseFor(plain, name, path)];
+    return [request, responseFor(httpHosts, name, path)];
   });
   expect(Object.fromEntries(found)).toEqual(responses);
 }
@@ -166,9 +166,9 @@ test("plain HTTP is redirected to HTTPS only for Ingresses written for ingress-n
   const secrets = [certificateSecret("tls", host)];
   const plainResponse = (specs: IngressSpecs, path = "/") => {
     const ingress = ingressOf("web", { tls: [{ secretName: "tls", hosts: [host] }], ...specs });
-    const { plain, secure } = ingressRoutes(clusterOf([ingress], { secrets }), nowMs);
-    expect(responseFor(secure, host, path)).toBe("web");
-    return responseFor(plain, host, path);
+    const { httpHosts, httpsHosts } = ingressRoutes(clusterOf([ingress], { secrets }), nowMs);
+    expect(responseFor(httpsHosts, host, path)).toBe("web");
+    return responseFor(httpHosts, host, path);
   };
   const paths = [{ host, to: "web" }];
   const enable = (name: string) => ({ [`nginx.ingress.kubernetes.io/${name}`]: "true" });
@@ -186,10 +186,10 @@ test("plain HTTP is redirected to HTTPS only for Ingresses written for ingress-n
 test("a rewrite can use the groups of a regular expression", () => {
   const annotations = { "nginx.ingress.kubernetes.io/rewrite-target": "/$2" };
   const paths = [{ host, path: "/api(/|$)(.*)", type: "ImplementationSpecific", to: "api" }] as const;
-  const { plain } = ingressRoutes(clusterOf([ingressOf("web", { annotations, paths })]), nowMs);
-  expect(responseFor(plain, host, "/API/x")).toBe("api");
-  expect(responseFor(plain, host, "/apis")).toBe("404");
-  expect(routeFor(plain, host, "/api/x")?.filters).toEqual([
+  const { httpHosts } = ingressRoutes(clusterOf([ingressOf("web", { annotations, paths })]), nowMs);
+  expect(responseFor(httpHosts, host, "/API/x")).toBe("api");
+  expect(responseFor(httpHosts, host, "/apis")).toBe("404");
+  expect(routeFor(httpHosts, host, "/api/x")?.filters).toEqual([
     { type: "nginxRewrite", path: ["/", { variable: "capture", group: 2 }], keepsQuery: true },
   ]);
 });
@@ -227,11 +227,11 @@ test("a redirect-only Ingress without paths handles the requests that no other r
     const annotations = { [`nginx.ingress.kubernetes.io/${name}`]: "https://new.example/" };
     const redirect = { ...ingressOf("old", { annotations }), spec: { rules: [{ host }] } };
     const api = ingressOf("api", { paths: [{ host, path: "/api", to: "api" }] });
-    const { plain, findings } = ingressRoutes(clusterOf([redirect, api]), nowMs);
+    const { httpHosts, findings } = ingressRoutes(clusterOf([redirect, api]), nowMs);
     const responses = [
-      responseFor(plain, host, "/x"),
-      responseFor(plain, host, "/api"),
-      responseFor(plain, "other", "/"),
+      responseFor(httpHosts, host, "/x"),
+      responseFor(httpHosts, host, "/api"),
+      responseFor(httpHosts, "other", "/"),
     ];
     expect([responses, findings]).toEqual([[status ?? "", "api", "404"], []]);
   }

@@ -51,12 +51,12 @@ export interface IngressRoutes {
    * The UIDs of Ingresses that get no routes, because another namespace owns their hosts, or because their namespace
    * has reached its route limit.
    */
-  readonly rejected: ReadonlySet<string>;
+  readonly rejectedUids: ReadonlySet<string>;
   readonly owners: HostOwners;
   /** The hosts for plain HTTP. */
-  readonly plain: readonly HttpHost[];
+  readonly httpHosts: readonly HttpHost[];
   /** The hosts for HTTPS. */
-  readonly secure: readonly HttpHost[];
+  readonly httpsHosts: readonly HttpHost[];
   readonly certificates: readonly OfferedCertificate[];
   /** The console's hostnames. */
   readonly reservedHosts: readonly string[];
@@ -122,7 +122,7 @@ export function ingressRoutes(
         closeHosts(listenerHosts(mainIngresses, challenges, { isSecure, hasCertificate, canaries, owners })),
         isSecure,
       );
-    const tables = { plain: hostsOf(false), secure: hostsOf(true) };
+    const tables = { httpHosts: hostsOf(false), httpsHosts: hostsOf(true) };
     canaries.reportUnused();
     return tables;
   };
@@ -132,10 +132,14 @@ export function ingressRoutes(
   const consoleTables = tablesOf(consoleIngresses, { schemes: { http: false, https: true } });
   return {
     served,
-    rejected,
+    rejectedUids: rejected,
     owners,
-    plain: withConsoleHosts(regularTables.plain, reservedHosts, consoleTables.plain),
-    secure: withConsoleHosts(regularTables.secure, reservedHosts, consoleTables.secure.map(withSignInRoutes)),
+    httpHosts: withConsoleHosts(regularTables.httpHosts, reservedHosts, consoleTables.httpHosts),
+    httpsHosts: withConsoleHosts(
+      regularTables.httpsHosts,
+      reservedHosts,
+      consoleTables.httpsHosts.map(withSignInRoutes),
+    ),
     certificates: certificates.offers,
     reservedHosts,
     findings: [...findings.values()],

@@ -10,15 +10,15 @@ import { ownedCertificates } from "./owners/owned_certificates.ts";
  * `hasIngresses` is set, ports 80 and 443 are open even if no Gateway uses them.
  */
 export function mergedState(
-  { plain, secure, certificates, reservedHosts, owners }: IngressRoutes,
+  { httpHosts, httpsHosts, certificates, reservedHosts, owners }: IngressRoutes,
   gateways: Pick<GatewayRoutes, "listeners" | "certificates"> &
     Partial<Pick<GatewayRoutes, "clientCertificates" | "forwardedPorts">>,
   hasIngresses: boolean,
 ): HttpState {
   const listeners = new Map<number, HttpListener>();
   if (hasIngresses) {
-    listeners.set(80, { port: 80, tls: false, hosts: plain });
-    listeners.set(443, { port: 443, tls: true, hosts: secure });
+    listeners.set(80, { port: 80, tls: false, hosts: httpHosts });
+    listeners.set(443, { port: 443, tls: true, hosts: httpsHosts });
   }
   for (const listener of gateways.listeners) {
     const existing = listeners.get(listener.port);

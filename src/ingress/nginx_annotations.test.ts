@@ -31,7 +31,7 @@ test("sizes and times are parsed in nginx's syntax", () => {
   ]);
 });
 
-const routeWith = (values: Readonly<Record<string, string>>, scheme: "plain" | "secure" = "plain") => {
+const routeWith = (values: Readonly<Record<string, string>>, scheme: "httpHosts" | "httpsHosts" = "httpHosts") => {
   const ca = stored({ metadata: { name: "ca" }, data: { "ca.crt": btoa(caPem) } });
   return routeFor(ingressRoutes(clusterOf([ingressWith(values)], { secrets: [ca] }), 0)[scheme], "x", "/");
 };
@@ -42,7 +42,7 @@ test("the affinity cookie and the backend's protocol have ingress-nginx's defaul
     { protocol: "h2c", affinityCookie: { name: "INGRESSCOOKIE", path: "/" } },
   ]);
   const auto = { "backend-protocol": "AUTO_HTTP" };
-  expect([routeWith(auto), routeWith(auto, "secure")].map((route) => route?.backends[0]?.protocol)).toEqual([
+  expect([routeWith(auto), routeWith(auto, "httpsHosts")].map((route) => route?.backends[0]?.protocol)).toEqual([
     "http",
     "https",
   ]);
@@ -129,12 +129,12 @@ test("an unused annotation is reported unless it matches Wherry's own behaviour"
 });
 
 test("app-root redirects requests for / on every host", () => {
-  const { plain } = ingressRoutes(clusterOf([ingressWith({ "app-root": "/app" })]), 0);
-  expect([responseFor(plain, "x", "/"), responseFor(plain, "x", "/app")]).toEqual(["302", "web"]);
+  const { httpHosts } = ingressRoutes(clusterOf([ingressWith({ "app-root": "/app" })]), 0);
+  expect([responseFor(httpHosts, "x", "/"), responseFor(httpHosts, "x", "/app")]).toEqual(["302", "web"]);
 });
 
 test("an Ingress with Traefik middlewares returns 503, because they may include authentication", () => {
   const annotations = { "traefik.ingress.kubernetes.io/router.middlewares": "default-auth@kubernetescrd" };
   const ingress = ingressOf("web", { annotations, className: "traefik", paths: [{ to: "web" }] });
-  expect(responseFor(ingressRoutes(clusterOf([ingress]), 0).plain, "x", "/")).toBe("503");
+  expect(responseFor(ingressRoutes(clusterOf([ingress]), 0).httpHosts, "x", "/")).toBe("503");
 });

@@ -6,7 +6,7 @@ test("a counter keeps one series per label set, and forget() deletes a series", 
   counter.add({ pod: "a" });
   counter.add({ pod: "b" });
   counter.add({ pod: "a" }, 2);
-  counter.forget(({ pod }) => pod === "b");
+  counter.deleteSeries(({ pod }) => pod === "b");
   expect(counter.family().samples).toEqual([{ labels: { pod: "a" }, value: 3 }]);
 });
 

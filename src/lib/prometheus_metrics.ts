@@ -22,7 +22,7 @@ export class Counter {
   }
 
   /** Deletes the series of objects that no longer exist, so that memory does not grow without bound. */
-  forget(isGone: (labels: Labels) => boolean): void {
+  deleteSeries(isGone: (labels: Labels) => boolean): void {
     for (const [key, { labels }] of this.#counts) if (isGone(labels)) this.#counts.delete(key);
   }
 

@@ -19,8 +19,8 @@ test("the bucket allows a burst, refills at its rate, and never exceeds the burs
   expect(takeAll()).toBe(1);
   now += 60_000;
   expect(takeAll()).toBe(10);
-  bucket.earn(3);
+  bucket.addTokens(3);
   expect(takeAll()).toBe(3);
-  bucket.earn(30);
+  bucket.addTokens(30);
   expect(takeAll()).toBe(10);
 });

@@ -30,7 +30,7 @@ export class TokenBucket {
   }
 
   /** Adds tokens to the bucket, up to the burst size. */
-  earn(tokens: number): void {
+  addTokens(tokens: number): void {
     this.#tokens = Math.min(this.#burst, this.#tokens + tokens);
   }
 }

@@ -52,7 +52,7 @@ export class PolicyController {
   readonly #policies: Informer<NetworkPolicy>;
   readonly #limitEvents: LimitEvents;
   readonly #localPods = new Map<string, LocalPod>();
-  readonly #waiters = new Set<{ readonly since: number; readonly resolve: () => void }>();
+  readonly #waiters = new Set<{ readonly generation: number; readonly resolve: () => void }>();
   #referencedObjects: ReferencedObjects | undefined;
   /** A counter that is incremented on each change of the observed state. */
   #observedGeneration = 1;
@@ -121,7 +121,7 @@ export class PolicyController {
     if (previous?.address === address && this.#appliedGeneration === this.#observedGeneration) return;
     const enforced = new Promise<void>((resolve) => {
       this.#markChanged();
-      this.#waiters.add({ since: this.#observedGeneration, resolve });
+      this.#waiters.add({ generation: this.#observedGeneration, resolve });
     });
     const isStatic = pod.metadata.annotations?.["kubernetes.io/config.source"] === "file";
     if (!isStatic || this.#policies.hasSynced) return enforced;
@@ -177,7 +177,7 @@ export class PolicyController {
       [...this.#localPods.values()].map(({ pod }) => pod),
     );
     for (const waiter of this.#waiters) {
-      if (waiter.since > generation) continue;
+      if (waiter.generation > generation) continue;
       this.#waiters.delete(waiter);
       waiter.resolve();
     }

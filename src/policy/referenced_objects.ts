@@ -32,15 +32,15 @@ export class ReferencedObjects {
   readonly #shutdown = new AbortController();
   readonly synced: Promise<unknown>;
 
-  /** `changed` is called when a field that policies depend on changes. */
-  constructor(options: ReferencedObjectsOptions, changed: () => void) {
+  /** `onChange` is called when a field that policies depend on changes. */
+  constructor(options: ReferencedObjectsOptions, onChange: () => void) {
     const watch = <T extends KubeObject>(informer: Informer<T>, relevantFieldsOf: (object: Observed<T>) => unknown) => {
       informer.on({
-        add: changed,
+        add: onChange,
         update: (object, old) => {
-          if (JSON.stringify(relevantFieldsOf(object)) !== JSON.stringify(relevantFieldsOf(old))) changed();
+          if (JSON.stringify(relevantFieldsOf(object)) !== JSON.stringify(relevantFieldsOf(old))) onChange();
         },
-        delete: changed,
+        delete: onChange,
       });
       // `run` never throws, and stops when the signal is aborted.
       void informer.run(this.#shutdown.signal);

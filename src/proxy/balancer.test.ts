@@ -8,7 +8,7 @@ const endpoint = (n: number): EndpointAddress => ({ address: `10.42.0.${n}`, por
 function createBalancer(count: number, affinitySeconds = 0) {
   const time = { ms: 0 };
   const loadBalancer = new Balancer({ nowMs: () => time.ms, failureCooldownMs: 2000, affinityLimit: 3 });
-  loadBalancer.replace(
+  loadBalancer.setEndpoints(
     Array.from({ length: count }, (_, n) => endpoint(n)),
     affinitySeconds,
   );
@@ -27,7 +27,7 @@ describe("Balancer", () => {
 
   test("skips a failed endpoint during its cooldown, then tries it again", () => {
     const { subject: loadBalancer, time } = createBalancer(3);
-    loadBalancer.failed(endpoint(1));
+    loadBalancer.recordFailure(endpoint(1));
     expect(picks(loadBalancer, 4)).toBe("0202");
     time.ms = 2000;
     expect(picks(loadBalancer, 3)).toContain("1");
@@ -35,15 +35,15 @@ describe("Balancer", () => {
 
   test("a success ends an endpoint's cooldown immediately", () => {
     const { subject: loadBalancer } = createBalancer(2);
-    loadBalancer.failed(endpoint(1));
-    loadBalancer.succeeded(endpoint(1));
+    loadBalancer.recordFailure(endpoint(1));
+    loadBalancer.recordSuccess(endpoint(1));
     expect(picks(loadBalancer, 2)).toBe("01");
   });
 
   test("still picks an endpoint if all have failed", () => {
     const { subject: loadBalancer } = createBalancer(2);
-    loadBalancer.failed(endpoint(0));
-    loadBalancer.failed(endpoint(1));
+    loadBalancer.recordFailure(endpoint(0));
+    loadBalancer.recordFailure(endpoint(1));
     expect(loadBalancer.pick("c")).toBeDefined();
   });
 
@@ -53,7 +53,7 @@ describe("Balancer", () => {
     for (let next = loadBalancer.pick("c", tried); next !== undefined; next = loadBalancer.pick("c", tried)) {
       expect(tried.has(next)).toBe(false);
       tried.add(next);
-      loadBalancer.failed(next);
+      loadBalancer.recordFailure(next);
     }
     expect(tried.size).toBe(3);
   });
@@ -67,9 +67,9 @@ describe("Balancer", () => {
     time.ms = 118_000;
     expect(picks(loadBalancer, 1, "a")).toBe("0");
     expect(picks(loadBalancer, 1, "b")).toBe("2");
-    loadBalancer.failed(endpoint(0));
+    loadBalancer.recordFailure(endpoint(0));
     expect(picks(loadBalancer, 2, "a")).not.toContain("0");
-    loadBalancer.replace([endpoint(0)], 60);
+    loadBalancer.setEndpoints([endpoint(0)], 60);
     expect(picks(loadBalancer, 1, "b")).toBe("0");
   });
 
@@ -87,8 +87,8 @@ describe("Balancer", () => {
     time.ms = 500;
     loadBalancer.pick("c");
     time.ms = 900;
-    expect(loadBalancer.replace([endpoint(1), endpoint(0), endpoint(2)])).toBe(Number.NEGATIVE_INFINITY);
-    expect(loadBalancer.replace([endpoint(1), endpoint(0)])).toBe(500);
+    expect(loadBalancer.setEndpoints([endpoint(1), endpoint(0), endpoint(2)])).toBe(Number.NEGATIVE_INFINITY);
+    expect(loadBalancer.setEndpoints([endpoint(1), endpoint(0)])).toBe(500);
   });
 
   test("picks only current endpoints after any sequence of operations", () => {
@@ -107,9 +107,9 @@ describe("Balancer", () => {
         for (const s of steps) {
           if (s.do === "replace") {
             present = new Set(s.endpoints);
-            loadBalancer.replace(s.endpoints.map(endpoint));
-          } else if (s.do === "fail") loadBalancer.failed(endpoint(s.n));
-          else if (s.do === "succeed") loadBalancer.succeeded(endpoint(s.n));
+            loadBalancer.setEndpoints(s.endpoints.map(endpoint));
+          } else if (s.do === "fail") loadBalancer.recordFailure(endpoint(s.n));
+          else if (s.do === "succeed") loadBalancer.recordSuccess(endpoint(s.n));
           else if (s.do === "wait") time.ms += s.n * 700;
           const picked = loadBalancer.pick("c");
           expect(picked !== undefined).toBe(present.size > 0);

@@ -53,7 +53,7 @@ export class Balancer<E extends EndpointAddress = EndpointAddress> {
    * If any endpoint was removed, returns the time of the most recent `pick`. No connection was assigned to the removed
    * endpoint after that time. Otherwise returns -Infinity.
    */
-  replace(endpoints: readonly E[], affinitySeconds = 0): number {
+  setEndpoints(endpoints: readonly E[], affinitySeconds = 0): number {
     const previousEndpoints = this.#endpoints;
     this.#endpoints = endpoints;
     this.#affinityMs = affinitySeconds * 1000;
@@ -76,11 +76,11 @@ export class Balancer<E extends EndpointAddress = EndpointAddress> {
     return chosen;
   }
 
-  failed(endpoint: EndpointAddress): void {
+  recordFailure(endpoint: EndpointAddress): void {
     if (this.has(endpoint)) this.#failedUntilMs.set(endpointKey(endpoint), this.#nowMs() + this.#failureCooldownMs);
   }
 
-  succeeded(endpoint: EndpointAddress): void {
+  recordSuccess(endpoint: EndpointAddress): void {
     if (this.#failedUntilMs.size > 0) this.#failedUntilMs.delete(endpointKey(endpoint));
   }
 

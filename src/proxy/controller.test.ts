@@ -355,7 +355,7 @@ describe("the proxy controller", () => {
     await clock.advance(5000);
     expect(link.states).toEqual([]);
     for (const allowed of [[], ["192.0.2.0/24"], undefined]) {
-      proxy.restrict(new Set(allowed && ["10.42.0.5"]), () => allowed);
+      proxy.setRestrictedPods(new Set(allowed && ["10.42.0.5"]), () => allowed);
       await clock.advance(1000);
     }
     expect(link.states.map(({ http }) => http?.listeners[0]?.hosts[0]?.routes[0]?.backends[0]?.filters)).toEqual([

@@ -36,7 +36,7 @@ export interface ProxyControllerOptions extends RuleOptions {
   /** The settings of the ingress proxy. If absent, the defaults apply. */
   readonly httpSettings?: HttpSettings;
   /**
-   * If true, the proxy's first state is not sent until `restrict` is called, because a state sent earlier would bypass
+   * If true, the proxy's first state is not sent until `setRestrictedPods` is called, because a state sent earlier would bypass
    * NetworkPolicies.
    */
   readonly hasNetworkPolicies?: boolean;
@@ -56,7 +56,7 @@ export interface ProxyControllerOptions extends RuleOptions {
   /** Changes within this interval are sent as one state. */
   readonly coalesceMs?: number;
   /** The timeout of `ProxyController.waitUntilDrained`. */
-  readonly withdrawTimeoutMs?: number;
+  readonly drainTimeoutMs?: number;
 }
 
 export interface ProxyController {
@@ -75,7 +75,7 @@ export interface ProxyController {
   /**
    * Sets the IPs of all pods whose ingress is restricted by NetworkPolicies, and the clients that those policies allow.
    */
-  restrict(addresses: ReadonlySet<string>, admitted: AdmittedClients): void;
+  setRestrictedPods(addresses: ReadonlySet<string>, admitted: AdmittedClients): void;
   /** Returns a description of the failure if the proxy has been rejecting its state for several seconds. */
   problem(): string | undefined;
 }
@@ -112,7 +112,7 @@ interface Waiter {
   /**
    * The value of `#observedChanges` when the address stopped being a ready endpoint. Undefined while it is still ready.
    */
-  notReadySince: number | undefined;
+  notReadySinceChange: number | undefined;
   resolve(): void;
 }
 
@@ -179,7 +179,7 @@ class Controller implements ProxyController {
     const rules: RuleOptions = {
       ...options,
       dnsAddress: options.dns?.address,
-      restricts: (address) => this.#restrictedAddresses.has(address),
+      isRestricted: (address) => this.#restrictedAddresses.has(address),
       routedEndpoints: (service, port) => this.#routedEndpoints.get(service)?.get(port),
       get recordedServerPorts() {
         return recordedServerPorts;
@@ -273,7 +273,7 @@ class Controller implements ProxyController {
   }
 
   async waitUntilDrained(address: string, signal: AbortSignal, podUid?: string): Promise<void> {
-    const { clock, log, withdrawTimeoutMs = 5000 } = this.#options;
+    const { clock, log, drainTimeoutMs = 5000 } = this.#options;
     if (this.#signal.aborted || signal.aborted) return;
     await new Promise<void>((resolve) => {
       const finish = () => {
@@ -282,25 +282,25 @@ class Controller implements ProxyController {
         this.#waiters.delete(waiter);
         resolve();
       };
-      const timeout = clock.schedule(withdrawTimeoutMs, () => {
+      const timeout = clock.schedule(drainTimeoutMs, () => {
         log.warn(
           "timed out waiting for a pod's removal from its Services: it is still a ready endpoint, or the proxy is unreachable; stopping the pod anyway",
           {
             address,
-            waitedMs: withdrawTimeoutMs,
+            waitedMs: drainTimeoutMs,
             offered: listsAsReady(this.#slices.list(), address, podUid),
           },
         );
         finish();
       });
-      const waiter: Waiter = { address, podUid, notReadySince: undefined, resolve: finish };
+      const waiter: Waiter = { address, podUid, notReadySinceChange: undefined, resolve: finish };
       this.#waiters.add(waiter);
       signal.addEventListener("abort", finish, { once: true });
-      this.#resolveIfWithdrawn(waiter);
+      this.#resolveIfDrained(waiter);
     });
   }
 
-  restrict(addresses: ReadonlySet<string>, admitted: AdmittedClients): void {
+  setRestrictedPods(addresses: ReadonlySet<string>, admitted: AdmittedClients): void {
     const hasChanged = addresses.symmetricDifference(this.#restrictedAddresses).size > 0;
     this.#restrictedAddresses = addresses;
     this.#admittedClients = admitted;
@@ -311,18 +311,18 @@ class Controller implements ProxyController {
 
   #onChange(): void {
     this.#observedChanges++;
-    for (const waiter of this.#waiters) this.#resolveIfWithdrawn(waiter);
+    for (const waiter of this.#waiters) this.#resolveIfDrained(waiter);
     this.#wake();
   }
 
-  #resolveIfWithdrawn(waiter: Waiter): void {
+  #resolveIfDrained(waiter: Waiter): void {
     if (!this.#slices.hasSynced) return;
     if (listsAsReady(this.#slices.list(), waiter.address, waiter.podUid)) {
-      waiter.notReadySince = undefined;
+      waiter.notReadySinceChange = undefined;
       return;
     }
-    waiter.notReadySince ??= this.#observedChanges;
-    const isAcknowledged = this.#appliedState !== undefined && this.#acknowledgedChanges >= waiter.notReadySince;
+    waiter.notReadySinceChange ??= this.#observedChanges;
+    const isAcknowledged = this.#appliedState !== undefined && this.#acknowledgedChanges >= waiter.notReadySinceChange;
     const isUnused = this.#appliedState !== undefined && !routesTo(this.#appliedState, waiter.address);
     if (isAcknowledged || (isUnused && !routesTo(this.#lastSentState, waiter.address))) waiter.resolve();
   }
@@ -334,7 +334,7 @@ class Controller implements ProxyController {
     this.#setRoutedEndpoints(routedEndpoints(routes?.forwardedPorts ?? [], serviceCidr));
     const services = this.#observedServices.current();
     const podPorts = await this.#hostPorts(services.onAllAddresses);
-    const keptPorts = podPorts.kept;
+    const keptPorts = podPorts.exemptPorts;
     this.#reportServiceProblems(services.problems);
     const dnsState = this.#dns?.current(services.named, this.#ownDnsAddresses());
     const http = routes && withSharedCas(this.#httpState(routes, services.listeners, podPorts.listeners));
@@ -369,7 +369,7 @@ class Controller implements ProxyController {
       this.#appliedExtrasJson = extrasJson;
     }
     this.#acknowledgedChanges = observedChanges;
-    for (const waiter of this.#waiters) this.#resolveIfWithdrawn(waiter);
+    for (const waiter of this.#waiters) this.#resolveIfDrained(waiter);
   }
 
   /** Stores the endpoints of the Service ports that Gateway routes forward to, and recomputes the affected Services. */
@@ -409,7 +409,7 @@ class Controller implements ProxyController {
     return dnsAddressesOf(this.#observedServices.slicesOf("kube-system/kube-dns"), this.#options.nodeName);
   }
 
-  async #hostPorts(onAllAddresses: readonly Listener[]): Promise<Pick<HostPorts, "listeners" | "kept">> {
+  async #hostPorts(onAllAddresses: readonly Listener[]): Promise<Pick<HostPorts, "listeners" | "exemptPorts">> {
     const { clock, pods, listeningPorts, serviceCidr, serverPorts } = this.#options;
     this.#pollTimer?.cancel();
     const hostPortPods = pods?.list().filter(hasHostPorts) ?? [];
@@ -418,7 +418,7 @@ class Controller implements ProxyController {
     const { rejected, ...result } = hostPorts(hostPortPods, {
       serviceCidr,
       serverPorts,
-      httpRecord: this.#routes && this.#observedServices.recordedServerPorts,
+      reservedPorts: this.#routes && this.#observedServices.recordedServerPorts,
       listeningPorts: hostProcessPorts,
       onAllAddresses,
     });

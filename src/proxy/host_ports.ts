@@ -21,7 +21,7 @@ export interface HostPortOptions {
    * The ports that are reserved for Wherry's servers, Ingresses and Gateways. The list is stored on the `kubernetes`
    * Service. Undefined on a node that serves no Ingresses or Gateways.
    */
-  readonly httpRecord?: ReadonlySet<string> | undefined;
+  readonly reservedPorts?: ReadonlySet<string> | undefined;
   readonly listeningPorts?: readonly HostListeningPort[] | undefined;
   /** Service listeners on all addresses of the node. Host processes take precedence over them. */
   readonly onAllAddresses?: readonly Listener[] | undefined;
@@ -43,7 +43,7 @@ export interface HostPorts {
    * Host processes' sockets that share a port number with a forwarded port. Connections to these sockets' addresses are
    * not forwarded.
    */
-  readonly kept: HostListeningPort[];
+  readonly exemptPorts: HostListeningPort[];
 }
 
 /**
@@ -55,7 +55,7 @@ export interface HostPorts {
  */
 export function hostPorts(
   pods: Iterable<Observed<Pod>>,
-  { serviceCidr, serverPorts = [], httpRecord, listeningPorts = [], onAllAddresses = [] }: HostPortOptions,
+  { serviceCidr, serverPorts = [], reservedPorts, listeningPorts = [], onAllAddresses = [] }: HostPortOptions,
 ): HostPorts {
   const serviceNetwork = parseCidr(serviceCidr);
   const isServiceAddress = (address: string): boolean => {
@@ -76,7 +76,7 @@ export function hostPorts(
         const hostSockets = listeningPorts.filter((socket) => socket.protocol === protocol && socket.port === hostPort);
         const reject = (reason: string) => rejected.push({ pod, port: `${hostPort}/${protocol}`, reason });
         if (protocol === "TCP" && serverPorts.includes(hostPort)) reject("the Wherry server listens on that port");
-        else if (!hostIP.startsWith("127.") && isHeldForHttp(httpRecord, `${hostPort}/${protocol}`, namespace))
+        else if (!hostIP.startsWith("127.") && isHeldForHttp(reservedPorts, `${hostPort}/${protocol}`, namespace))
           reject(
             "Ingresses or Gateways hold that port. Use an Ingress or another port, or start the node with --disable ingress",
           );
@@ -110,12 +110,12 @@ export function hostPorts(
   // The kernel lists sockets in any order. Sort them, so that a different order is not mistaken for a change.
   kept.sort((a, b) => (`${a.protocol}${a.port} ${a.address}` < `${b.protocol}${b.port} ${b.address}` ? -1 : 1));
   listeners.sort((a, b) => (a.key < b.key ? -1 : 1));
-  return { listeners, rejected, kept };
+  return { listeners, rejected, exemptPorts: kept };
 }
 
 /**
  * Whether a host port conflicts with a host process's socket. A socket on a loopback or link-local address does not
- * conflict with a wildcard host port. It is exempted from forwarding instead (see `HostPorts.kept`).
+ * conflict with a wildcard host port. It is exempted from forwarding instead (see `HostPorts.exemptPorts`).
  */
 function conflicts({ address }: HostListeningPort, hostIP: string): boolean {
   if (address === "0.0.0.0" || address === hostIP) return true;

@@ -10,7 +10,7 @@ test("exports request counts, durations and bytes for routes that have had reque
     [200, 30],
     [503, 20_000],
   ] as const)
-    shop.count(status, durationMs);
+    shop.record(status, durationMs);
   shop.sentBytes = 7;
   const text = exposition(httpFamilies({ "ingress/default/shop/0": shop, idle: new RouteMetrics() }));
   for (const line of [

@@ -313,7 +313,7 @@ describe("proxyListeners", () => {
   test("the userspace proxy skips pods that a NetworkPolicy restricts, and reports this as a problem", () => {
     const annotated = service("web", {});
     const slices = [slice("web", [endpoint("10.42.0.2"), endpoint("10.42.0.3")])];
-    const options = { restricts: (address: string) => address === "10.42.0.2" };
+    const options = { isRestricted: (address: string) => address === "10.42.0.2" };
     const usedAddresses = () =>
       proxyListeners([annotated], slices, options)[0]?.endpoints.map(({ address }) => address);
     expect(usedAddresses()).toEqual(["10.42.0.2", "10.42.0.3"]);
@@ -409,7 +409,8 @@ test("forwards a running pod's host ports unless they conflict with a server por
     pod("usurper", { ports: [{ ...web, hostPort: 6443 }] }),
   ];
   const listenersFor = (...record: string[]) =>
-    hostPorts([pod("web", { ports: [web] })], { serviceCidr: "10.43.0.0/16", httpRecord: new Set(record) }).listeners;
+    hostPorts([pod("web", { ports: [web] })], { serviceCidr: "10.43.0.0/16", reservedPorts: new Set(record) })
+      .listeners;
   expect(listenersFor("http:80/TCP")).toHaveLength(0);
   expect(listenersFor("http:80/TCP", "http:80/TCP@default")).toHaveLength(1);
   const { listeners, rejected } = hostPorts(pods, { serviceCidr: "10.43.0.0/16", serverPorts: [6443] });
@@ -451,9 +452,9 @@ test("a host port is rejected if a host process listens on it, unless that proce
       status: { phase: "Running", podIP: "10.42.0.5" },
     };
     const listeningPorts = [{ protocol: "TCP", address, port: 22 }] as const;
-    const { listeners, rejected, kept } = hostPorts([pod], { serviceCidr: "10.43.0.0/16", listeningPorts });
+    const { listeners, rejected, exemptPorts } = hostPorts([pod], { serviceCidr: "10.43.0.0/16", listeningPorts });
     expect(listeners).toHaveLength(1 - rejected.length);
-    return [...rejected.map(({ reason }) => reason), ...kept.map((socket) => `exempt: ${socket.address}`)];
+    return [...rejected.map(({ reason }) => reason), ...exemptPorts.map((socket) => `exempt: ${socket.address}`)];
   };
   const conflict = ["a process on the host listens on that port"];
   expect(outcomeFor("0.0.0.0")).toEqual(conflict);
@@ -514,7 +515,10 @@ describe("a load balancer on all addresses", () => {
         onAllAddresses: listenersOf("192.0.2.1", ["a"]),
         listeningPorts: [{ protocol: "TCP", address, port: 80 }],
       });
-    expect(withHostProcessAt("127.0.0.53")).toMatchObject({ listeners: [{}], kept: [{ address: "127.0.0.53" }] });
+    expect(withHostProcessAt("127.0.0.53")).toMatchObject({
+      listeners: [{}],
+      exemptPorts: [{ address: "127.0.0.53" }],
+    });
     expect(withHostProcessAt("0.0.0.0").listeners).toEqual([]);
   });
 });

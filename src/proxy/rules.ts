@@ -31,7 +31,7 @@ export interface RuleOptions extends NodeTopology {
   readonly dnsAddress?: string | undefined;
   readonly nodeIp?: string | undefined;
   /** Whether NetworkPolicies restrict ingress to the pod at `address`. */
-  readonly restricts?: ((address: string) => boolean) | undefined;
+  readonly isRestricted?: ((address: string) => boolean) | undefined;
   /**
    * Returns the backends of a TCPRoute or UDPRoute, if this Service port (such as "53/UDP") belongs to a Gateway's
    * listener.
@@ -119,9 +119,9 @@ function otherPortsListener(
 }
 
 /** Removes the pods that NetworkPolicies restrict, because the userspace proxy hides the source IP. */
-function withoutRestrictedPods(listener: Listener, { restricts = () => false }: RuleOptions): Listener {
+function withoutRestrictedPods(listener: Listener, { isRestricted = () => false }: RuleOptions): Listener {
   const { endpoints, inside } = listener;
-  const isUnrestricted = ({ address }: EndpointAddress) => !restricts(address);
+  const isUnrestricted = ({ address }: EndpointAddress) => !isRestricted(address);
   return {
     ...listener,
     endpoints: endpoints.filter(isUnrestricted),
@@ -133,10 +133,12 @@ function withoutRestrictedPods(listener: Listener, { restricts = () => false }: 
 export function restrictedPodProblems(
   service: Observed<Service>,
   slices: readonly Observed<EndpointSlice>[],
-  { restricts = () => false }: RuleOptions,
+  { isRestricted = () => false }: RuleOptions,
 ): string[] {
   if (parseProxyAnnotations(service).relay === undefined) return [];
-  const skipped = slices.flatMap(({ endpoints }) => endpoints.flatMap(({ addresses }) => addresses)).filter(restricts);
+  const skipped = slices
+    .flatMap(({ endpoints }) => endpoints.flatMap(({ addresses }) => addresses))
+    .filter(isRestricted);
   if (skipped.length === 0) return [];
   return [
     `pod ${skipped[0]} gets no traffic from this Service: a NetworkPolicy restricts its clients, and the Service's annotations select the userspace proxy, which hides source IPs. The same applies to every such pod. Remove the annotations or the policy`,

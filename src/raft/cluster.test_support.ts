@@ -204,7 +204,7 @@ export class Cluster {
         ),
       ...(this.#mutations.leaseForEver ? { leaseMarginTicks: -1000 } : {}),
     });
-    if (snapshot.index > 0) member.raft.snapshotMade(snapshot);
+    if (snapshot.index > 0) member.raft.recordSnapshot(snapshot);
     this.#processReady(member);
   }
 
@@ -422,7 +422,7 @@ export class Cluster {
     if (index !== member.appliedIndex) return;
     durable.snapshot = { index, term, conf: raft.conf };
     durable.entries = durable.entries.filter((entry) => entry.index > index);
-    raft.snapshotMade(durable.snapshot);
+    raft.recordSnapshot(durable.snapshot);
     raft.log.compactTo(index);
     this.#processReady(member);
   }

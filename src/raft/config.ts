@@ -30,7 +30,7 @@ export interface RaftConfig {
   /**
    * How reads are made linearizable. "readIndex" (the default, §6.4) consults a quorum and does not rely on clocks.
    * "lease" (§6.4.1) responds immediately if a quorum has responded recently. Before a lease read, the driver must have
-   * ticked for all elapsed time or called `forgetLease`. Members may use different settings, because each heartbeat
+   * ticked for all elapsed time or called `dropLease`. Members may use different settings, because each heartbeat
    * states whether the leader uses leases.
    */
   readonly reads?: "readIndex" | "lease";

@@ -11,7 +11,7 @@ export class Progress {
   /** In probe state: a message is in flight, and sending waits for its response or a heartbeat response. */
   probeSent = false;
   /** In replicate state: whether to send an empty append, to find out whether the messages in flight arrived. */
-  nudge = false;
+  needsEmptyAppend = false;
   /** In snapshot state: the snapshot's index. */
   pendingSnapshot = 0;
   /** The last commit index sent to the follower. */
@@ -57,7 +57,7 @@ export class Progress {
   #enter(state: Progress["state"]): void {
     this.state = state;
     this.probeSent = false;
-    this.nudge = false;
+    this.needsEmptyAppend = false;
     this.pendingSnapshot = 0;
     this.#inflight = [];
     this.#inflightBytes = 0;
@@ -96,7 +96,7 @@ export class Progress {
    * round.
    */
   recordSend(lastIndex: number, count: number, bytes: number, round: number): void {
-    this.nudge = false;
+    this.needsEmptyAppend = false;
     this.#sentRound = round;
     if (this.state === "probe") {
       this.probeSent = true;
@@ -139,7 +139,7 @@ export class Progress {
     if (round <= this.#sentRound) return;
     this.probeSent = false;
     // Send an empty append to learn the follower's position. Do not send more entries, because its disk may be stuck.
-    if (this.state === "replicate" && this.match < this.next - 1) this.nudge = true;
+    if (this.state === "replicate" && this.match < this.next - 1) this.needsEmptyAppend = true;
   }
 
   /**

@@ -73,7 +73,7 @@ export class Raft {
   #role: Role = "follower";
   #leader: MemberId = noMember;
   /** Ticks since the start. */
-  #now = 0;
+  #nowTicks = 0;
   /** Whether the leader has announced that it uses lease reads. */
   #leaderUsesLeases = false;
   /**
@@ -125,7 +125,7 @@ export class Raft {
   #round = 0;
   #roundWanted = false;
   /** Heartbeat rounds up to and including this one cannot grant a lease for reads. */
-  #leaseFloor = 0;
+  #lastRoundWithoutLease = 0;
   /** Whether this leader has sent timeoutNow, which starts an election that ignores leases. */
   #leaseForfeited = false;
   /** Reads that are waiting for a quorum to confirm leadership, oldest first. */
@@ -198,13 +198,13 @@ export class Raft {
    * Whether this member has lost log entries that it had acknowledged, because its disk was rolled back. It may have
    * lost its vote too, so it no longer sends or processes messages. It must rejoin with a new ID (§3.8).
    */
-  get hasForgotten(): boolean {
+  get hasLostData(): boolean {
     return this.#hasLostData;
   }
 
   /** Whether this member is still waiting for the others' recovery responses before it participates (§3.8). */
   get isRecovering(): boolean {
-    return !this.#recovery.isOver;
+    return !this.#recovery.isComplete;
   }
 
   /** The leader's view of a member, including itself. */
@@ -226,7 +226,7 @@ export class Raft {
   }
 
   /**
-   * Whether a follower needs a newer snapshot than the last one. The driver should write one and call `snapshotMade`.
+   * Whether a follower needs a newer snapshot than the last one. The driver should write one and call `recordSnapshot`.
    */
   get snapshotWanted(): boolean {
     return this.#snapshotWanted;
@@ -237,7 +237,7 @@ export class Raft {
   /** Advances the logical clock by one tick, the unit of `electionTicks` and `heartbeatTicks`. */
   tick(): void {
     if (this.#hasLostData) return;
-    this.#now++;
+    this.#nowTicks++;
     this.#ticksSinceLeader++;
     this.#electionElapsed++;
     if (this.#role === "leader") {
@@ -245,13 +245,13 @@ export class Raft {
       return;
     }
     this.#retryReads(this.#config.electionTicks);
-    if (!this.#recovery.isOver) {
-      if (this.#now % this.#config.electionTicks === 1) this.#queryVoters();
+    if (!this.#recovery.isComplete) {
+      if (this.#nowTicks % this.#config.electionTicks === 1) this.#queryVoters();
       this.#maybeFinishRecovery();
     }
     // Leave the election timer running if this member cannot campaign. A reset would look like recent contact with a
     // leader (§4.2.3).
-    if (this.#electionElapsed < this.#electionTimeout || !this.#mayLead(this.id) || !this.#recovery.isOver) return;
+    if (this.#electionElapsed < this.#electionTimeout || !this.#mayLead(this.id) || !this.#recovery.isComplete) return;
     this.#electionElapsed = 0;
     if (this.#leader !== noMember) this.#silentLeader = this.#leader;
     this.campaign();
@@ -320,7 +320,7 @@ export class Raft {
   #mayCampaign(): boolean {
     this.#maybeFinishRecovery();
     const { lastTerm, lastIndex } = this.log;
-    if (!this.#recovery.isOver || !this.#recovery.allows(lastTerm, lastIndex, this.#now)) return false;
+    if (!this.#recovery.isComplete || !this.#recovery.allowsVoteFor(lastTerm, lastIndex, this.#nowTicks)) return false;
     return this.#mayLead(this.id) && !this.log.hasConfChange(this.log.applied, this.log.commit);
   }
 
@@ -358,8 +358,8 @@ export class Raft {
    * Call this if time may have passed without ticks, such as when the process was stopped. It drops the lease (§6.4.1)
    * and treats the followers' earlier responses as stale.
    */
-  forgetLease(): void {
-    this.#leaseFloor = this.#round;
+  dropLease(): void {
+    this.#lastRoundWithoutLease = this.#round;
     for (const progress of this.#progress.values()) progress.staleRound = this.#round;
   }
 
@@ -379,7 +379,7 @@ export class Raft {
   }
 
   /** Transfers leadership to the best candidate. Returns false if there is none. */
-  handOver(): boolean {
+  transferLeadershipToBest(): boolean {
     return this.transferLeadership(this.#bestSuccessor());
   }
 
@@ -426,7 +426,7 @@ export class Raft {
   }
 
   /** Records a durable snapshot that the driver can send. Entries up to it may be compacted (§5). */
-  snapshotMade(snapshot: SnapshotMeta): void {
+  recordSnapshot(snapshot: SnapshotMeta): void {
     this.#latestSnapshot = snapshot;
     if (this.#snapshotWanted && this.#role === "leader") this.#replicateWanted = true;
     this.#snapshotWanted = false;
@@ -440,7 +440,7 @@ export class Raft {
    * succeeds only if a quorum has lost contact too. Does nothing if the leader uses lease reads (§6.4.1), because the
    * lease must expire first.
    */
-  leaderGone(id: MemberId): void {
+  reportLeaderDisconnected(id: MemberId): void {
     if (this.#role !== "follower" || this.#leader !== id || this.#leaderUsesLeases) return;
     this.#silentLeader = id;
     this.#leader = noMember;
@@ -454,10 +454,10 @@ export class Raft {
    * recovery query (§3.8).
    */
   reportReachable(id: MemberId): void {
-    if (!this.#recovery.isOver) this.#sendRecoveryQuery(id);
+    if (!this.#recovery.isComplete) this.#sendRecoveryQuery(id);
     const progress = this.#progress.get(id);
     if (this.#role !== "leader" || id === this.id || progress === undefined) return;
-    this.#round = roundAfter(this.#round, this.#now);
+    this.#round = roundAfter(this.#round, this.#nowTicks);
     this.#sendHeartbeat(id, progress);
   }
 
@@ -554,7 +554,7 @@ export class Raft {
     if (this.#leader === noMember) return;
     if (this.#readForwardWanted) {
       this.#readForwardWanted = false;
-      for (const context of this.#forwardedReads.due(this.#now))
+      for (const context of this.#forwardedReads.takeUnsent(this.#nowTicks))
         this.#send(this.#leader, { type: "readIndex", context });
     }
     if (this.#proposalsToForward.length === 0) return;
@@ -641,8 +641,8 @@ export class Raft {
       this.#onRecoveryResponse(message);
       return;
     }
-    if (!this.#recovery.isOver) {
-      this.#recovery.hold(message, this.#now);
+    if (!this.#recovery.isComplete) {
+      this.#recovery.hold(message, this.#nowTicks);
       // Also query a sender that is not a known voter, because this member's configuration may be outdated.
       if (!this.#otherVoters().includes(message.from)) this.#sendRecoveryQuery(message.from);
       return;
@@ -806,12 +806,12 @@ export class Raft {
 
   /** Records a recovery response, or stops this member if the response proves that it lost data (§3.8). */
   #onRecoveryResponse(message: MessageOf<"recoveryResponse">): void {
-    if (this.#recovery.isOver || message.context !== this.#recovery.context) return;
+    if (this.#recovery.isComplete || message.context !== this.#recovery.context) return;
     if (!message.pair && provesLostWrites(message, this)) {
       this.#stopAfterDataLoss();
       return;
     }
-    this.#recovery.recordResponse(message, this.#now);
+    this.#recovery.recordResponse(message, this.#nowTicks);
     // Do not take the commit index from a witness. The leader may not know yet that the witness's last acknowledged
     // entry is committed, so applying that entry here could make the leader's reads stale (§6.4).
     if (votersOf(this.#conf).includes(message.from) && !this.#isWitness(message.from)) this.#learnCommit(message);
@@ -821,8 +821,8 @@ export class Raft {
   /** Completes recovery once enough members have responded (§3.8), and processes the messages held meanwhile. */
   #maybeFinishRecovery(): void {
     // The voters are unknown until committed membership changes are applied.
-    if (this.#recovery.isOver || this.log.hasConfChange(this.log.applied, this.log.commit)) return;
-    if (!this.#recovery.tryFinish(this.#otherVoters(), this.#now)) return;
+    if (this.#recovery.isComplete || this.log.hasConfChange(this.log.applied, this.log.commit)) return;
+    if (!this.#recovery.tryFinish(this.#otherVoters(), this.#nowTicks)) return;
     if (this.#recovery.term > this.#term) this.#becomeFollower(this.#recovery.term, noMember);
     if (this.#vote === noMember) this.#noVoteTerm = this.#term;
     for (const message of this.#recovery.takeHeld()) this.step(message);
@@ -873,7 +873,7 @@ export class Raft {
     this.#snapshotWanted = false;
     this.#roundWanted = false;
     this.#leaseForfeited = false;
-    this.#leaseFloor = this.#round;
+    this.#lastRoundWithoutLease = this.#round;
     this.#proposalsToForward = [];
     // This member's own reads are sent to the next leader.
     for (const { from, context } of this.#reads.splice(0)) if (from === this.id) this.#forwardedReads.add(context);
@@ -927,7 +927,7 @@ export class Raft {
       (isPreVote && message.term > this.#term);
     const { lastIndex, lastTerm } = message;
     const isLogUpToDate =
-      this.log.isUpToDate(lastIndex, lastTerm) && this.#recovery.allows(lastTerm, lastIndex, this.#now);
+      this.log.isUpToDate(lastIndex, lastTerm) && this.#recovery.allowsVoteFor(lastTerm, lastIndex, this.#nowTicks);
     const grant = mayVote && isLogUpToDate;
     if (grant && !isPreVote) {
       this.#electionElapsed = 0;
@@ -1064,7 +1064,7 @@ export class Raft {
   /** Sends one append message (§3.5). Returns whether another may follow immediately (§10.2.2). */
   #sendAppend(to: MemberId, progress: Progress): boolean {
     const paused = progress.isPaused;
-    if (paused && !progress.nudge) return false;
+    if (paused && !progress.needsEmptyAppend) return false;
     const prevIndex = progress.next - 1;
     const prevTerm = this.log.term(prevIndex);
     if (prevTerm === undefined) {
@@ -1072,7 +1072,7 @@ export class Raft {
       return false;
     }
     const { entries, bytes } = paused ? noBatch : this.#batchFrom(progress.next);
-    if (entries.length === 0 && progress.state === "replicate" && !progress.nudge) return false;
+    if (entries.length === 0 && progress.state === "replicate" && !progress.needsEmptyAppend) return false;
     this.#send(to, { type: "appendEntries", prevIndex, prevTerm, entries, commit: this.log.commit });
     const last = prevIndex + entries.length;
     progress.sentCommit = Math.max(progress.sentCommit, Math.min(last, this.log.commit));
@@ -1280,7 +1280,7 @@ export class Raft {
    */
   #pingWitness(): void {
     if (this.#witnessNeeded || this.#conf.witnesses.length === 0) return;
-    this.#round = roundAfter(this.#round, this.#now);
+    this.#round = roundAfter(this.#round, this.#nowTicks);
     for (const [id, progress] of this.#progress) if (this.#isWitness(id)) this.#sendHeartbeat(id, progress);
   }
 
@@ -1310,7 +1310,7 @@ export class Raft {
   /** Starts a new heartbeat round (§3.4, §6.4). */
   #broadcastHeartbeat(): void {
     this.#roundWanted = false;
-    this.#round = roundAfter(this.#round, this.#now);
+    this.#round = roundAfter(this.#round, this.#nowTicks);
     for (const [id, progress] of this.#progress) {
       if (id === this.id || (!this.#witnessNeeded && this.#isWitness(id))) continue;
       this.#sendHeartbeat(id, progress);
@@ -1378,7 +1378,7 @@ export class Raft {
       if (id === this.id) return this.#round;
       return this.#isWitness(id) ? 0 : (this.#progress.get(id)?.ackedRound ?? 0);
     });
-    return round > this.#leaseFloor && this.#now - roundSentAt(round) < this.#leaseTicks;
+    return round > this.#lastRoundWithoutLease && this.#nowTicks - roundSentAt(round) < this.#leaseTicks;
   }
 
   /** Responds to a local or forwarded read (§6.4). */
@@ -1389,8 +1389,8 @@ export class Raft {
 
   /** Retries the forwarded reads that were sent at least `retryTicks` ticks ago (§6.4). */
   #retryReads(retryTicks: number): void {
-    this.#forwardedReads.requeueStale(this.#now, retryTicks);
-    if (this.#forwardedReads.isDue) this.#readForwardWanted = true;
+    this.#forwardedReads.requeueStale(this.#nowTicks, retryTicks);
+    if (this.#forwardedReads.hasUnsent) this.#readForwardWanted = true;
   }
 
   // Sending

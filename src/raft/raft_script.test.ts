@@ -177,7 +177,7 @@ class Script {
         cluster.read(id);
         return [];
       case "forget-lease":
-        cluster.act(id, (member) => member.forgetLease());
+        cluster.act(id, (member) => member.dropLease());
         return [];
       case "unreachable":
         cluster.act(id, (member) => member.reportUnreachable(other));

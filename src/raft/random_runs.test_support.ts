@@ -395,7 +395,7 @@ export function runRollback({ seed, members, witness, powerCut, mutations }: Rol
   for (let ticks = 1; ticks <= 300; ticks++) {
     runTicks(1);
     // A member that detects its data loss stops, and the others continue without it.
-    if (cluster.raft(rolledBackId)?.hasForgotten === true) cluster.crash(rolledBackId);
+    if (cluster.raft(rolledBackId)?.hasLostData === true) cluster.crash(rolledBackId);
     if (cluster.committed.length > before + 5) return ticks;
   }
   throw new Error(`After the disk of ${rolledBackId} went back the members do not go on: ${describe(cluster)}`);

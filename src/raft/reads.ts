@@ -42,13 +42,13 @@ export class ForwardedReads {
   }
 
   /** Returns the request numbers to send to the leader now, and marks them as sent (§6.4). */
-  due(now: number): number[] {
+  takeUnsent(now: number): number[] {
     const due = this.#reads.filter(({ sentAt }) => sentAt === undefined);
     for (const read of due) read.sentAt = now;
     return due.map(({ number }) => number);
   }
 
-  get isDue(): boolean {
+  get hasUnsent(): boolean {
     return this.#reads.some(({ sentAt }) => sentAt === undefined);
   }
 

@@ -84,7 +84,7 @@ test("detects data loss if a peer reports an acknowledgement or candidacy that i
   for (const proof of proofs) {
     const raft = startMember();
     respond(raft, 1n, proof);
-    expect(raft.hasForgotten).toBe(true);
+    expect(raft.hasLostData).toBe(true);
   }
   const harmlessResponses: readonly Response[] = [
     { match: 3, matchTerm: 1 },
@@ -94,7 +94,7 @@ test("detects data loss if a peer reports an acknowledgement or candidacy that i
   for (const response of [...harmlessResponses, { term: 4, vote: 2n, pair: true }]) {
     const raft = startMember();
     respond(raft, 1n, response);
-    expect(raft.hasForgotten).toBe(false);
+    expect(raft.hasLostData).toBe(false);
   }
 });
 

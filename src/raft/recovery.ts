@@ -59,7 +59,7 @@ export class Recovery {
   }
 
   /** Whether recovery is complete. Until then, the member does not vote, campaign, acknowledge or confirm a leader. */
-  get isOver(): boolean {
+  get isComplete(): boolean {
     return this.#completedAt !== undefined;
   }
 
@@ -105,7 +105,7 @@ export class Recovery {
    * member (§3.8). Returns true only from the call that completes it.
    */
   tryFinish(others: readonly MemberId[], now: number): boolean {
-    if (this.isOver) return false;
+    if (this.isComplete) return false;
     const hasTimedOut = this.#firstMessageAt !== undefined && now - this.#firstMessageAt >= this.#electionTicks;
     if (!hasTimedOut && !others.every((id) => this.#responded.has(id))) return false;
     this.#completedAt = now;
@@ -118,7 +118,7 @@ export class Recovery {
    * commits, as every valid leader does. For the first four election timeouts, it must also match the longest reported
    * log. That requirement expires, because the tail of that log may exist on only one disk.
    */
-  allows(lastTerm: number, lastIndex: number, now: number): boolean {
+  allowsVoteFor(lastTerm: number, lastIndex: number, now: number): boolean {
     const end = { term: lastTerm, index: lastIndex };
     if (!isAtLeast(end, this.#highestCommit)) return false;
     return isAtLeast(end, this.#longestLogEnd) || now - (this.#completedAt ?? now) >= 4 * this.#electionTicks;

@@ -157,7 +157,7 @@ export function startControlLoops(
   const certificates: CertificateOptions = {
     pki,
     http: env.httpClient,
-    addressesOf: (host) => env.resolveHost(host),
+    resolveHost: (host) => env.resolveHost(host),
     ...acme,
     caPem: async () => (caFile === undefined ? undefined : new TextDecoder().decode(await env.disk.readFile(caFile))),
     userAgent: `wherry/${env.version}`,

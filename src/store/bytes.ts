@@ -100,7 +100,7 @@ export class ByteWriter {
   }
 
   /** Returns a copy of what was written so far. */
-  take(): Uint8Array {
+  copy(): Uint8Array {
     return this.#bytes.slice(0, this.length);
   }
 
@@ -119,21 +119,21 @@ const scratchView = new DataView(scratch.buffer);
 export class ByteReader {
   readonly #bytes: Uint8Array;
   /** The offset of the next byte to read. */
-  at: number;
+  offset: number;
 
   constructor(bytes: Uint8Array, at = 0) {
     this.#bytes = bytes;
-    this.at = at;
+    this.offset = at;
   }
 
   get remaining(): number {
-    return this.#bytes.length - this.at;
+    return this.#bytes.length - this.offset;
   }
 
   u8(): number {
-    const value = this.#bytes[this.at];
-    if (value === undefined) throw new RangeError(`unexpected end of data at byte ${this.at}`);
-    this.at++;
+    const value = this.#bytes[this.offset];
+    if (value === undefined) throw new RangeError(`unexpected end of data at byte ${this.offset}`);
+    this.offset++;
     return value;
   }
 
@@ -154,7 +154,7 @@ export class ByteReader {
 
   #readIntoScratch(count: number): void {
     if (count > this.remaining) throw new RangeError(`unexpected end of data at byte ${this.#bytes.length}`);
-    for (let at = 0; at < count; at++) scratch[at] = this.#bytes[this.at++] ?? 0;
+    for (let at = 0; at < count; at++) scratch[at] = this.#bytes[this.offset++] ?? 0;
   }
 
   varint(): number {
@@ -166,7 +166,7 @@ export class ByteReader {
       if (byte < 0x80) break;
       scale *= 0x80;
     }
-    if (!Number.isSafeInteger(value)) throw new RangeError(`a number at byte ${this.at} is out of range`);
+    if (!Number.isSafeInteger(value)) throw new RangeError(`a number at byte ${this.offset} is out of range`);
     return value;
   }
 
@@ -180,28 +180,28 @@ export class ByteReader {
   /** Reads a length-prefixed byte string. Returns a copy, so that the result does not keep the entire buffer alive. */
   bytes(): Uint8Array {
     const from = this.#skipByteString();
-    return this.#bytes.slice(from, this.at);
+    return this.#bytes.slice(from, this.offset);
   }
 
   /** Like `bytes`, but returns a Latin-1 string. */
   text(): string {
     const from = this.#skipByteString();
-    return Buffer.prototype.latin1Slice.call(this.#bytes, from, this.at);
+    return Buffer.prototype.latin1Slice.call(this.#bytes, from, this.offset);
   }
 
   /** Advances past a length-prefixed byte string, and returns the offset of its first byte. */
   #skipByteString(): number {
     const length = this.varint();
     if (length > this.remaining)
-      throw new RangeError(`${length} bytes expected at byte ${this.at}, but only ${this.remaining} remain`);
-    const from = this.at;
-    this.at += length;
+      throw new RangeError(`${length} bytes expected at byte ${this.offset}, but only ${this.remaining} remain`);
+    const from = this.offset;
+    this.offset += length;
     return from;
   }
 }
 
 /** Returns the enum value at a decoded index. Throws RangeError if the index is unknown. */
-export function pick<T>(values: readonly T[], index: number): T {
+export function enumValueAt<T>(values: readonly T[], index: number): T {
   const value = values[index];
   if (value === undefined) throw new RangeError(`${index} is not one of the ${values.length} known kinds`);
   return value;

@@ -72,7 +72,7 @@ export interface EmbeddedStoreOptions {
    * The minimum interval between corruption checks, which compare the members' states. They run only after writes.
    * Default 10 minutes.
    */
-  readonly compareStatesMs?: number;
+  readonly corruptionCheckIntervalMs?: number;
   /**
    * How long a request waits for a leader and a quorum before it fails with Unavailable. Default 10 s. Requests fail
    * immediately once there has been no leader for longer than an election takes.
@@ -291,7 +291,7 @@ class EmbeddedStore implements ClusterStore {
     this.#corruptionCheck = new CorruptionCheck({
       clock,
       log,
-      everyMs: options.compareStatesMs ?? 10 * 60_000,
+      intervalMs: options.corruptionCheckIntervalMs ?? 10 * 60_000,
       hash: (point) => this.#replica.hashState(point),
       requestHash: (member, point) => this.#replica.requestHash(member, point),
       propose: async (change) => {
@@ -313,7 +313,7 @@ class EmbeddedStore implements ClusterStore {
         log.warn("the store is waiting for a quorum of its members", { error: reason });
       }
     }
-    this.#replica.caughtUp();
+    this.#replica.markCaughtUp();
     this.#isCaughtUp = true;
     const { mvcc } = this.#replica.state;
     log.info("store is open", { revision: mvcc.revision, keys: mvcc.keyCount, term: this.#replica.raft.term });
@@ -341,18 +341,18 @@ class EmbeddedStore implements ClusterStore {
       await this.#replica.readBarrier();
       return this.#replica.state.readTxn(request);
     }
-    if (this.#replica.state.alarms.any) this.#replica.state.alarms.check(hasPut(request));
+    if (this.#replica.state.alarms.hasAny) this.#replica.state.alarms.check(hasPut(request));
     const outcome = await this.#replica.propose({ type: "txn", request });
     if (outcome.type !== "txn") throw new Error(`A transaction had the unexpected result ${outcome.type}`);
     return outcome.response;
   }
 
   watch(request: WatchRequest, listener: WatchListener): Watch {
-    const { stopped } = this.#replica;
-    if (stopped === undefined) return this.#replica.state.hub.watch(request, listener);
+    const { stopError } = this.#replica;
+    if (stopError === undefined) return this.#replica.state.watchHub.watch(request, listener);
     let cancelled = false;
     queueMicrotask(() => {
-      if (!cancelled) listener.ended(stopped);
+      if (!cancelled) listener.ended(stopError);
     });
     return {
       requestProgress: () => undefined,
@@ -427,7 +427,7 @@ class EmbeddedStore implements ClusterStore {
   wasRemoved(): boolean {
     // A member that was offline or disconnected never applies its own removal, so also check whether its peers reject
     // it.
-    return this.hasAppliedRemoval() || this.#replica.peers?.isShutOut === true;
+    return this.hasAppliedRemoval() || this.#replica.peers?.isRejectedByPeers === true;
   }
 
   connections(): readonly MemberConnection[] {
@@ -593,11 +593,11 @@ class EmbeddedStore implements ClusterStore {
   #maintain(isActiveLeader: boolean): void {
     if (isActiveLeader) {
       this.#checkQuota();
-      this.#corruptionCheck.maintain(() => this.#corruptionCheckView());
+      this.#corruptionCheck.startIfDue(() => this.#corruptionCheckView());
     } else this.#corruptionCheck.reset();
     if (!isActiveLeader || this.#compactionInFlight) return;
     const { mvcc } = this.#replica.state;
-    const target = this.#compaction?.due(mvcc.revision, mvcc.compactRevision);
+    const target = this.#compaction?.dueRevision(mvcc.revision, mvcc.compactRevision);
     if (target === undefined) return;
     this.#compactionInFlight = true;
     this.compact(target)

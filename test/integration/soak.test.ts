@@ -164,7 +164,7 @@ function addEchoScenarios(name: string, connect: Dial, start: (peer: Peer) => Pr
 
 async function addServiceListeners(): Promise<void> {
   const balancer = new Balancer({ nowMs: () => realClock.monotonicMs() });
-  balancer.replace([await rawBackend(shared, ({ socket }) => socket.pipe(socket))]);
+  balancer.setEndpoints([await rawBackend(shared, ({ socket }) => socket.pipe(socket))]);
   for (const [runtime, sockets] of Object.entries({ Bun: bunTcp, node: nodeTcp })) {
     const listener = await listenTcp({ sockets, clock: realClock, address, port: 0, balancer, budget: shared.budget });
     shared.cleanUp(() => listener.stop());

@@ -16,7 +16,7 @@ import { limitReplicas, type ScalingHistory } from "./scaling_limits.ts";
 export interface AutoscalerView {
   readonly autoscaler: Observed<HorizontalPodAutoscaler>;
   /** The target's current desired replica count. */
-  readonly current: number;
+  readonly currentReplicas: number;
   /**
    * The replica count that each metric proposes, in the order of the spec. Ignored if `replicasWithoutMetrics` returns
    * a result.
@@ -32,7 +32,7 @@ export interface AutoscalerProblem {
   readonly reason: string;
   readonly message: string;
   /** The message for the ScalingActive condition. */
-  readonly condition: string;
+  readonly conditionMessage: string;
 }
 
 export interface AutoscalerEvent {
@@ -79,7 +79,7 @@ export function toleranceOf({ behavior }: DeepReadonly<HorizontalPodAutoscalerSp
 }
 
 export function planAutoscaler(view: AutoscalerView): AutoscalerPlan {
-  const { autoscaler, current, proposals, problem, history, nowMs } = view;
+  const { autoscaler, currentReplicas, proposals, problem, history, nowMs } = view;
   const { spec } = autoscaler;
   const conditions = editable(autoscaler.status.conditions ?? []);
   const recordCondition = (
@@ -94,10 +94,10 @@ export function planAutoscaler(view: AutoscalerView): AutoscalerPlan {
   const events: AutoscalerEvent[] = [];
   const plan = { conditions, events, proposal: undefined, metrics: undefined };
 
-  const decisionWithoutMetrics = replicasWithoutMetrics(autoscaler, current);
+  const decisionWithoutMetrics = replicasWithoutMetrics(autoscaler, currentReplicas);
   if (decisionWithoutMetrics !== undefined) {
     const message = "scaling is disabled since the replica count of the target is zero";
-    if (current === 0 && decisionWithoutMetrics.replicas === 0)
+    if (currentReplicas === 0 && decisionWithoutMetrics.replicas === 0)
       recordCondition("ScalingActive", "False", { reason: "ScalingDisabled", message });
     return { ...plan, ...decisionWithoutMetrics };
   }
@@ -109,7 +109,7 @@ export function planAutoscaler(view: AutoscalerView): AutoscalerPlan {
   if (problem !== undefined) {
     events.push({ type: "Warning", reason: problem.reason, message: problem.message });
     const reason = problem.reason === "SelectorRequired" ? "InvalidSelector" : problem.reason;
-    recordCondition("ScalingActive", "False", { reason, message: problem.condition });
+    recordCondition("ScalingActive", "False", { reason, message: problem.conditionMessage });
     return failedPlan(problem.message);
   }
 
@@ -120,7 +120,7 @@ export function planAutoscaler(view: AutoscalerView): AutoscalerPlan {
   const highestProposal = others.reduce((a, b) => (b.replicas > (a?.replicas ?? 0) ? b : a), first);
   const [failure] = failures;
   // If a metric is unavailable, scaling up is allowed but scaling down is not.
-  if (highestProposal === undefined || (failure !== undefined && highestProposal.replicas < current)) {
+  if (highestProposal === undefined || (failure !== undefined && highestProposal.replicas < currentReplicas)) {
     const { reason = "", message = "", summary = "" } = failure ?? {};
     const conditionMessage = `the HPA was unable to compute the replica count: ${message}`;
     recordCondition("ScalingActive", "False", { reason, message: conditionMessage });
@@ -132,13 +132,19 @@ export function planAutoscaler(view: AutoscalerView): AutoscalerPlan {
     reason: "ValidMetricFound",
     message: `the HPA was able to successfully calculate a replica count from ${highestProposal.name}`,
   });
-  const { replicas, stabilized, limited } = limitReplicas(spec, current, highestProposal.replicas, history, nowMs);
+  const { replicas, stabilized, limited } = limitReplicas(
+    spec,
+    currentReplicas,
+    highestProposal.replicas,
+    history,
+    nowMs,
+  );
   recordCondition("AbleToScale", "True", stabilized);
   recordCondition("ScalingLimited", limited.status, limited);
   const reason =
-    highestProposal.replicas > current
+    highestProposal.replicas > currentReplicas
       ? `${highestProposal.name} above target`
-      : highestProposal.replicas < current
+      : highestProposal.replicas < currentReplicas
         ? "All metrics below target"
         : "";
   return { ...plan, replicas, reason, proposal: highestProposal.replicas, metrics: statuses };

@@ -93,7 +93,7 @@ export function runAutoscalerController(
     const canSkipMetrics = replicasWithoutMetrics(autoscaler, current) !== undefined;
     const { found, problem } = canSkipMetrics ? { found: [] } : findPods(metadata.namespace ?? "", selector);
     const proposals = canSkipMetrics || problem ? [] : await proposeReplicas(autoscaler, scale, found);
-    const plan = planAutoscaler({ autoscaler, current, proposals, problem, history, nowMs });
+    const plan = planAutoscaler({ autoscaler, currentReplicas: current, proposals, problem, history, nowMs });
     for (const { type, reason, message } of plan.events) events.report(autoscaler, type, reason, message);
 
     const { conditions, replicas = current, reason } = plan;
@@ -155,7 +155,7 @@ export function runAutoscalerController(
   ): { readonly found: readonly ObservedPod[]; readonly problem?: AutoscalerProblem } => {
     const fail = (reason: string, message: string, condition = message) => ({
       found: [],
-      problem: { reason, message, condition },
+      problem: { reason, message, conditionMessage: condition },
     });
     if (selector === "")
       return fail("SelectorRequired", "selector is required", "the HPA target's scale is missing a selector");
@@ -186,8 +186,8 @@ export function runAutoscalerController(
       namespace: metadata.namespace ?? "",
       selector: scale.status?.selector ?? "",
       pods: targetPods,
-      wanted: scale.spec?.replicas ?? 0,
-      present: scale.status?.replicas ?? 0,
+      desiredReplicas: scale.spec?.replicas ?? 0,
+      actualReplicas: scale.status?.replicas ?? 0,
       tolerance: toleranceOf(spec),
       nowMs: clock.now(),
     };

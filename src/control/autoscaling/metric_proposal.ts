@@ -15,9 +15,9 @@ export interface ScaledPods {
   readonly selector: string;
   readonly pods: readonly ObservedPod[];
   /** The desired replica count. */
-  readonly wanted: number;
+  readonly desiredReplicas: number;
   /** The actual replica count. */
-  readonly present: number;
+  readonly actualReplicas: number;
   readonly tolerance: Tolerance;
   readonly nowMs: number;
 }
@@ -75,12 +75,14 @@ export async function proposeByMetric(
   if (pods !== undefined) {
     const { metric, target } = pods;
     try {
-      const readings = await metrics.ofPods(metric, scaled.namespace, scaled.selector).catch((error: unknown) => {
-        throw new Error(`unable to get metric ${metric.name}: ${describeError(error)}`);
-      });
+      const readings = await metrics
+        .readPodsMetric(metric, scaled.namespace, scaled.selector)
+        .catch((error: unknown) => {
+          throw new Error(`unable to get metric ${metric.name}: ${describeError(error)}`);
+        });
       const average = { milli: milliOf(target.averageValue) };
-      const { tolerance, wanted, nowMs } = scaled;
-      const load = replicasByPods({ average, tolerance }, wanted, scaled.pods, readings, nowMs);
+      const { tolerance, desiredReplicas, nowMs } = scaled;
+      const load = replicasByPods({ average, tolerance }, desiredReplicas, scaled.pods, readings, nowMs);
       const current = { averageValue: formatMilli(load.averageMilli) };
       const status = { type: "Pods", pods: { metric: editable(metric), current } };
       return { replicas: load.replicas, name: `pods metric ${metric.name}`, status };
@@ -93,10 +95,12 @@ export async function proposeByMetric(
     const { kind, name } = describedObject;
     const errorDetail = target.averageValue === undefined ? "" : `: failed to get ${metric.name} object metric`;
     try {
-      const milli = await metrics.ofObject(metric, scaled.namespace, describedObject).catch((error: unknown) => {
-        const source = `${kind} on ${scaled.namespace} ${name}/`;
-        throw new Error(`unable to get metric ${metric.name}: ${source}${describeError(error)}`);
-      });
+      const milli = await metrics
+        .readObjectMetric(metric, scaled.namespace, describedObject)
+        .catch((error: unknown) => {
+          const source = `${kind} on ${scaled.namespace} ${name}/`;
+          throw new Error(`unable to get metric ${metric.name}: ${source}${describeError(error)}`);
+        });
       const { replicas, current } = replicasForSingleValue(milli, target, scaled);
       const status = {
         type: "Object",
@@ -120,7 +124,7 @@ export async function proposeByMetric(
         ? `failed to get external metric ${name}`
         : `failed to get ${name} external metric`;
     try {
-      const milli = await metrics.external(metric, scaled.namespace).catch((error: unknown) => {
+      const milli = await metrics.readExternalMetric(metric, scaled.namespace).catch((error: unknown) => {
         const source = `${scaled.namespace}/${name}/${formatSelectorAsGo(selector)}`;
         throw new Error(`unable to get external metric ${source}: ${describeError(error)}`);
       });
@@ -144,15 +148,17 @@ async function replicasForResourceMetric(
   resource: string,
   { averageValue, averageUtilization = 0 }: DeepReadonly<MetricTarget>,
   container: string | undefined,
-  { namespace, selector, pods, wanted, tolerance, nowMs }: ScaledPods,
+  { namespace, selector, pods, desiredReplicas, tolerance, nowMs }: ScaledPods,
   metrics: Metrics,
 ): Promise<{ readonly replicas: number; readonly current: MetricValueStatus }> {
-  const readings = await metrics.ofResource(resource, namespace, selector, container).catch((error: unknown) => {
-    throw new Error(`unable to get metrics for resource ${resource}: ${describeError(error)}`);
-  });
+  const readings = await metrics
+    .readResourceMetric(resource, namespace, selector, container)
+    .catch((error: unknown) => {
+      throw new Error(`unable to get metrics for resource ${resource}: ${describeError(error)}`);
+    });
   const average = averageValue === undefined ? { percent: averageUtilization } : { milli: milliOf(averageValue) };
   const target = { resource, average, tolerance, ...(container === undefined ? {} : { container }) };
-  const { replicas, averageMilli, percent } = replicasByPods(target, wanted, pods, readings, nowMs);
+  const { replicas, averageMilli, percent } = replicasByPods(target, desiredReplicas, pods, readings, nowMs);
   const format = resource === "memory" ? "BinarySI" : "DecimalSI";
   return {
     replicas,
@@ -170,18 +176,18 @@ async function replicasForResourceMetric(
 function replicasForSingleValue(
   milli: number,
   { value, averageValue }: DeepReadonly<MetricTarget>,
-  { wanted, present, pods, tolerance }: ScaledPods,
+  { desiredReplicas, actualReplicas, pods, tolerance }: ScaledPods,
 ): { readonly replicas: number; readonly current: MetricValueStatus } {
   if (averageValue === undefined) {
-    const replicas = replicasByRatio(milli / milliOf(value), wanted, pods, tolerance);
+    const replicas = replicasByRatio(milli / milliOf(value), desiredReplicas, pods, tolerance);
     return { replicas, current: { value: formatMilli(milli) } };
   }
   const targetPerPod = milliOf(averageValue);
   return {
-    replicas: isWithinTolerance(tolerance, milli / (targetPerPod * present))
-      ? present
+    replicas: isWithinTolerance(tolerance, milli / (targetPerPod * actualReplicas))
+      ? actualReplicas
       : Math.ceil(milli / targetPerPod),
-    current: { averageValue: formatMilli(present === 0 ? milli : Math.ceil(milli / present)) },
+    current: { averageValue: formatMilli(actualReplicas === 0 ? milli : Math.ceil(milli / actualReplicas)) },
   };
 }
 

@@ -31,7 +31,12 @@ export class Metrics {
   }
 
   /** The resource usage of the pods that match `selector`, or of one container in each. */
-  async ofResource(resource: string, namespace: string, selector: string, container?: string): Promise<Readings> {
+  async readResourceMetric(
+    resource: string,
+    namespace: string,
+    selector: string,
+    container?: string,
+  ): Promise<Readings> {
     const { client } = this.#context;
     const found = await fetchFromApi("resource metrics", () =>
       client.list(podMetricsKind, { namespace, labelSelector: selector }),
@@ -55,7 +60,7 @@ export class Metrics {
     return readings;
   }
 
-  async ofPods(metric: DeepReadonly<MetricIdentifier>, namespace: string, selector: string): Promise<Readings> {
+  async readPodsMetric(metric: DeepReadonly<MetricIdentifier>, namespace: string, selector: string): Promise<Readings> {
     const items = await this.#readCustomMetric(namespace, "pods/*", metric, { labelSelector: selector });
     return new Map(
       items.map(({ describedObject, value, timestamp, windowSeconds }) => [
@@ -69,7 +74,7 @@ export class Metrics {
    * Reads a custom metric of one object. Queries only the autoscaler's namespace, because the autoscaler's author may
    * have no permissions elsewhere.
    */
-  async ofObject(
+  async readObjectMetric(
     metric: DeepReadonly<MetricIdentifier>,
     namespace: string,
     { apiVersion = "", kind, name }: DeepReadonly<CrossVersionObjectReference>,
@@ -87,7 +92,7 @@ export class Metrics {
   }
 
   /** An external metric, summed over all series. */
-  async external(metric: DeepReadonly<MetricIdentifier>, namespace: string): Promise<number> {
+  async readExternalMetric(metric: DeepReadonly<MetricIdentifier>, namespace: string): Promise<number> {
     const labelSelector = selectorString(metric.selector);
     const query = new URLSearchParams(labelSelector === "" ? {} : { labelSelector });
     const path = `/apis/external.metrics.k8s.io/v1beta1/namespaces/${namespace}/${encodeURIComponent(metric.name)}?${query}`;

@@ -12,7 +12,7 @@ const historyOfProposals = (...all: [secondsAgo: number, replicas: number][]): S
 });
 const historyOfChanges = (...all: [secondsAgo: number, by: number][]): ScalingHistory => ({
   proposals: [],
-  changes: all.map(([seconds, by]) => ({ atMs: timeAgo(seconds), by })),
+  changes: all.map(([seconds, by]) => ({ atMs: timeAgo(seconds), replicaDelta: by })),
 });
 
 /** A behavior with the API server's defaults. */
@@ -159,6 +159,6 @@ test("history older than an hour is dropped", () => {
       { atMs: timeAgo(3500), replicas: 4 },
       { atMs: nowMs, replicas: 3 },
     ],
-    changes: [{ atMs: nowMs, by: -2 }],
+    changes: [{ atMs: nowMs, replicaDelta: -2 }],
   });
 });

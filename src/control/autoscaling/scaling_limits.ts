@@ -7,8 +7,8 @@ import type { DeepReadonly } from "../../kinds/schema.ts";
  */
 export interface ScalingHistory {
   readonly proposals: readonly { readonly atMs: number; readonly replicas: number }[];
-  /** Each scaling action. `by` is the number of replicas added, and is negative for a scale-down. */
-  readonly changes: readonly { readonly atMs: number; readonly by: number }[];
+  /** Each scaling action. `replicaDelta` is the number of replicas added, and is negative for a scale-down. */
+  readonly changes: readonly { readonly atMs: number; readonly replicaDelta: number }[];
 }
 
 export interface LimitResult {
@@ -92,7 +92,9 @@ export function limitReplicas(
   const stabilized =
     replicas === desired ? readyForNewScale : desired >= current ? scaleUpStabilized : scaleDownStabilized;
   const netChangeWithin = (seconds: number) =>
-    changes.filter(({ atMs }) => atMs > nowMs - seconds * 1000).reduce((sum, { by }) => sum + by, 0);
+    changes
+      .filter(({ atMs }) => atMs > nowMs - seconds * 1000)
+      .reduce((sum, { replicaDelta }) => sum + replicaDelta, 0);
   if (replicas > current) {
     const rateBound = Math.max(current, rateLimit(scaleUp, current, netChangeWithin, 1));
     const reason = maxReplicas > rateBound ? scaleUpLimit : tooManyReplicas;
@@ -156,6 +158,6 @@ export function recordInHistory(
       ...proposals.filter(isRecent),
       ...(proposal === undefined ? [] : [{ atMs: nowMs, replicas: proposal }]),
     ],
-    changes: [...changes.filter(isRecent), ...(change === 0 ? [] : [{ atMs: nowMs, by: change }])],
+    changes: [...changes.filter(isRecent), ...(change === 0 ? [] : [{ atMs: nowMs, replicaDelta: change }])],
   };
 }

@@ -11,7 +11,7 @@ export type Budget = Observed<PodDisruptionBudget>;
 export interface BudgetPlan {
   readonly status: DeepReadonly<PodDisruptionBudgetStatus>;
   /** Pods that were due to be evicted but still exist. They count as healthy again. */
-  readonly spared: readonly ObservedPod[];
+  readonly notEvictedPods: readonly ObservedPod[];
   /** Milliseconds until the next entry of `disruptedPods` expires. */
   readonly requeueAfterMs: number | undefined;
 }
@@ -45,7 +45,7 @@ export function planBudget(
       : Math.max(0, expectedPods - resolveIntOrPercent(maxUnavailable, expectedPods));
 
   const disruptedPods: Record<string, string> = {};
-  const spared: ObservedPod[] = [];
+  const notEvictedPods: ObservedPod[] = [];
   let requeueAfterMs: number | undefined;
   let currentHealthy = 0;
   for (const pod of pods) {
@@ -58,7 +58,7 @@ export function planBudget(
       requeueAfterMs = Math.min(requeueAfterMs ?? remainingMs, remainingMs);
       continue;
     }
-    if (evictionTime !== undefined) spared.push(pod);
+    if (evictionTime !== undefined) notEvictedPods.push(pod);
     if (isPodReady(pod)) currentHealthy++;
   }
   return {
@@ -75,7 +75,7 @@ export function planBudget(
       },
       rfc3339(nowMs),
     ),
-    spared,
+    notEvictedPods,
     requeueAfterMs,
   };
 }

@@ -12,7 +12,7 @@ export interface DisruptionCause {
 }
 
 /**
- * Records `cause`, if given, in the pod's DisruptionTarget condition, then deletes the pod. Set `failed` if no kubelet
+ * Records `cause`, if given, in the pod's DisruptionTarget condition, then deletes the pod. Set `markFailed` if no kubelet
  * will report the pod's final status: the pod is then also marked as failed. Does nothing if the pod is gone or has
  * been replaced by another pod of the same name.
  */
@@ -20,7 +20,10 @@ export async function disruptPod(
   { client, clock }: Pick<ControlContext, "client" | "clock">,
   pod: ObservedPod,
   cause: DisruptionCause | undefined,
-  { failed = false, ...options }: Pick<DeleteOptions, "gracePeriodSeconds"> & { readonly failed?: boolean } = {},
+  {
+    markFailed = false,
+    ...options
+  }: Pick<DeleteOptions, "gracePeriodSeconds"> & { readonly markFailed?: boolean } = {},
 ): Promise<void> {
   const { uid, generation } = pod.metadata;
   const conditions = cause && [
@@ -29,7 +32,7 @@ export async function disruptPod(
       observedGeneration: generation,
     },
   ];
-  const status = { ...(conditions ? { conditions } : {}), ...(failed ? { phase: "Failed" } : {}) };
+  const status = { ...(conditions ? { conditions } : {}), ...(markFailed ? { phase: "Failed" } : {}) };
   try {
     if (!isPodTerminal(pod))
       await client.patch(

@@ -74,7 +74,7 @@ export function runDisruptionController(
       try {
         const size = await workloadSize(client, kinds, protectedPods);
         desiredReplicas = size.desiredReplicas;
-        if (size.unmanaged.length > 0) events.report(budget, "Warning", "UnmanagedPods", unmanagedText(budget));
+        if (size.unmanagedPodNames.length > 0) events.report(budget, "Warning", "UnmanagedPods", unmanagedText(budget));
       } catch (error) {
         const why = describeError(error);
         events.report(
@@ -91,7 +91,7 @@ export function runDisruptionController(
       }
     }
     const plan = planBudget(budget, protectedPods, desiredReplicas, clock.now());
-    for (const pod of plan.spared)
+    for (const pod of plan.notEvictedPods)
       events.report(
         pod,
         "Warning",

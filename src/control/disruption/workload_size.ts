@@ -12,7 +12,7 @@ export interface WorkloadSize {
   /** The total desired replica count of the workloads. */
   readonly desiredReplicas: number;
   /** The names of the pods that have no controller, and therefore no desired replica count. */
-  readonly unmanaged: readonly string[];
+  readonly unmanagedPodNames: readonly string[];
 }
 
 /**
@@ -24,14 +24,14 @@ export async function workloadSize(
   kinds: KindRegistry,
   pods: readonly ObservedPod[],
 ): Promise<WorkloadSize> {
-  const unmanaged: string[] = [];
+  const unmanagedPodNames: string[] = [];
   /** Desired replicas by workload UID. All ReplicaSets of a Deployment resolve to the Deployment. */
   const sizes = new Map<string, number>();
   const visited = new Set<string>();
   for (const pod of pods) {
     const { name, namespace } = pod.metadata;
     const owner = controllerOf(pod);
-    if (owner === undefined) unmanaged.push(name);
+    if (owner === undefined) unmanagedPodNames.push(name);
     if (owner === undefined || visited.has(owner.uid)) continue;
     visited.add(owner.uid);
     const workloadRef = (await deploymentOf(client, owner, namespace)) ?? owner;
@@ -39,7 +39,7 @@ export async function workloadSize(
     if (size === undefined) throw new Error(`found no controllers for pod ${JSON.stringify(name)}`);
     sizes.set(workloadRef.uid, size);
   }
-  return { desiredReplicas: [...sizes.values()].reduce((sum, size) => sum + size, 0), unmanaged };
+  return { desiredReplicas: [...sizes.values()].reduce((sum, size) => sum + size, 0), unmanagedPodNames };
 }
 
 type Owner = DeepReadonly<OwnerReference>;

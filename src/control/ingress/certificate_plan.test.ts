@@ -29,8 +29,8 @@ test("the internal CA does not issue a wildcard that covers another namespace's 
   const { namespace = "" } = ingress.metadata;
   const issuedHosts = (host: string, sharedWith?: string[]) => {
     const claims: HostClaim[] = [
-      { namespace, host: "own.example.com", kind: "route", since: "" },
-      { namespace: "other", host, kind: "route", since: "", sharedWith },
+      { namespace, host: "own.example.com", kind: "route", ageSortKey: "" },
+      { namespace: "other", host, kind: "route", ageSortKey: "", sharedWith },
     ];
     return [...certificateSpecs([ingress], new HostOwners(claims, [])).values()].flatMap(({ hosts }) => hosts);
   };

@@ -87,10 +87,10 @@ const takeOverBeforeMs = 22 * dayMs;
 
 export type SecretState =
   /**
-   * Wherry must not write the Secret. `why` gives the reason, such as "is immutable", and follows the Secret's name in
+   * Wherry must not write the Secret. `reason` gives the reason, such as "is immutable", and follows the Secret's name in
    * messages.
    */
-  | { readonly owner: "other"; readonly why: string }
+  | { readonly owner: "other"; readonly reason: string }
   /**
    * Wherry may write the Secret. If `owner` is "user", a user created the Secret, and Wherry takes it over at
    * `renewAtMs`.
@@ -109,14 +109,14 @@ export function secretState(
   directoryUrl: string,
 ): SecretState {
   if (secret === undefined) return { owner: "wherry", current: undefined, renewAtMs: 0 };
-  if (secret.immutable === true) return { owner: "other", why: "is immutable" };
+  if (secret.immutable === true) return { owner: "other", reason: "is immutable" };
   const { labels, annotations } = secret.metadata;
   const found = certificateIn(secret);
   const current = "problem" in found ? undefined : found;
   const mode = labels?.[managedLabel];
   if (mode === undefined) {
-    const why = takeOverObstacle(secret, current, spec.hosts);
-    if (why !== undefined) return { owner: "other", why };
+    const why = takeOverProblem(secret, current, spec.hosts);
+    if (why !== undefined) return { owner: "other", reason: why };
     return { owner: "user", current, renewAtMs: current === undefined ? 0 : current.notAfterMs - takeOverBeforeMs };
   }
   const isOtherCa = mode === "auto" && (annotations?.[directoryAnnotation] ?? directoryUrl) !== directoryUrl;
@@ -125,7 +125,7 @@ export function secretState(
 }
 
 /** Returns the reason why Wherry must not overwrite a Secret that it did not create, or undefined if it may. */
-function takeOverObstacle(
+function takeOverProblem(
   { metadata, type, data }: Observed<Secret>,
   current: ServedCertificate | undefined,
   hosts: readonly string[],

@@ -22,7 +22,7 @@ export async function storeCertificate(
   const name = { namespace: spec.namespace, name: spec.secretName };
   const secret = await readSecret(client, name);
   const state = secretState(secret, spec, directoryUrl);
-  if (state.owner === "other") throw new Error(`Secret ${spec.secretName} ${state.why}`);
+  if (state.owner === "other") throw new Error(`Secret ${spec.secretName} ${state.reason}`);
   const data = { "tls.crt": base64(pair.certificatePem), "tls.key": base64(pair.privateKeyPem) };
   const labels = { [managedLabel]: spec.mode };
   if (secret === undefined) {

@@ -94,7 +94,7 @@ export class CertificateCluster implements Disposable {
     const certificates: CertificateOptions = {
       pki,
       http: this.#http,
-      addressesOf: async (host) => this.dns.get(host) ?? [nodeAddress],
+      resolveHost: async (host) => this.dns.get(host) ?? [nodeAddress],
       caPem: async () => undefined,
       userAgent: "test",
       ...settings,

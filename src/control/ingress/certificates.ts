@@ -76,7 +76,7 @@ export async function runCertificates(
     const secret = await readSecret(client, { namespace: spec.namespace, name: spec.secretName });
     const state = secretState(secret, spec, acmeOptions.directoryUrl);
     if (state.owner === "other") {
-      const message = `Secret ${spec.secretName} ${state.why}, so Wherry does not renew it. Delete the Secret or use another secretName to have a certificate issued`;
+      const message = `Secret ${spec.secretName} ${state.reason}, so Wherry does not renew it. Delete the Secret or use another secretName to have a certificate issued`;
       events.reportState(spec, "Warning", "CertificateNotManaged", message);
       return eventRepeatMs;
     }

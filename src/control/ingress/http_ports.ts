@@ -4,14 +4,14 @@
  */
 export class HttpPorts {
   /** Resolves when the ports have been set for the first time. */
-  readonly known: Promise<void>;
+  readonly initialized: Promise<void>;
   #ports: readonly number[] = [];
-  #markKnown: () => void = () => {};
+  #markInitialized: () => void = () => {};
   readonly #listeners: (() => void)[] = [];
 
   constructor() {
-    this.known = new Promise((resolve) => {
-      this.#markKnown = resolve;
+    this.initialized = new Promise((resolve) => {
+      this.#markInitialized = resolve;
     });
   }
 
@@ -23,7 +23,7 @@ export class HttpPorts {
     const next = [...new Set(ports)].sort((a, b) => a - b);
     const isSame = next.join() === this.#ports.join();
     this.#ports = next;
-    this.#markKnown();
+    this.#markInitialized();
     if (!isSame) for (const listener of this.#listeners) listener();
   }
 

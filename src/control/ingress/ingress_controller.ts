@@ -83,7 +83,7 @@ export async function runIngressController(context: IngressContext, signal: Abor
   const events = eventRecorder(context, "ingress-controller");
   const statuses = new IngressStatusWriter(context, events);
   /** The UIDs of the Gateway API objects that already have a warning event about the proxy state's size limit. */
-  let warned = new Set<string>();
+  let warnedUids = new Set<string>();
   let hasEnsuredClasses = false;
   let hasRoutes = false;
   queue.add(singletonKey);
@@ -143,8 +143,8 @@ export async function runIngressController(context: IngressContext, signal: Abor
     ports = gatewayPorts;
     const observed = routes.reports();
     for (const { object, message } of observed.warnings)
-      if (!warned.has(object.metadata.uid)) events.report(object, "Warning", tooLargeReason, message);
-    warned = new Set(observed.warnings.map(({ object }) => object.metadata.uid));
+      if (!warnedUids.has(object.metadata.uid)) events.report(object, "Warning", tooLargeReason, message);
+    warnedUids = new Set(observed.warnings.map(({ object }) => object.metadata.uid));
     hasRoutes = observed.ingresses.served.length + observed.gateways.routes.length > 0;
     const ingressPorts = observed.ingresses.served.length > 0 ? [80, 443] : [];
     context.httpPorts?.set([...ingressPorts, ...observed.gateways.listeners.map(({ port }) => port)]);

@@ -50,7 +50,7 @@ export class IngressStatusWriter {
 
   /** Writes the statuses and reports the events. Returns the delay before the next reconcile, if one is needed. */
   async update(
-    { served, rejected, findings }: IngressRoutes,
+    { served, rejectedUids, findings }: IngressRoutes,
     allIngresses: readonly Observed<Ingress>[],
     { addresses, portProblems }: { readonly addresses: readonly string[]; readonly portProblems: readonly string[] },
     failures: Failures,
@@ -59,7 +59,7 @@ export class IngressStatusWriter {
       portProblems.map((message): IngressFinding => ({ ingress, type: "Warning", reason: "PortTaken", message })),
     );
     const problems = [...findings, ...portFindings, ...served.flatMap(addressesProblem)];
-    const { ready, againAfterMs } = this.#findings.update(problems, this.#context.clock.monotonicMs());
+    const { ready, requeueAfterMs } = this.#findings.update(problems, this.#context.clock.monotonicMs());
     for (const { ingress, type, reason, message } of ready) this.#events.report(ingress, type, reason, message);
     const isRejection = ({ reason }: IngressFinding) => rejectionReasons.includes(reason);
     for (const { ingress } of ready.filter(isRejection)) this.#reportedRejections.add(ingress.metadata.uid);
@@ -71,14 +71,14 @@ export class IngressStatusWriter {
     const servedUids = new Set(served.map(({ metadata }) => metadata.uid));
     for (const ingress of served) {
       this.#managedUids.add(ingress.metadata.uid);
-      const listed = rejected.has(ingress.metadata.uid) ? [] : listedAddresses(ingress, addresses);
+      const listed = rejectedUids.has(ingress.metadata.uid) ? [] : listedAddresses(ingress, addresses);
       await failures.attempt(() => this.#write(ingress, listed));
     }
     for (const ingress of allIngresses)
       if (this.#managedUids.has(ingress.metadata.uid) && !servedUids.has(ingress.metadata.uid))
         await failures.attempt(() => this.#write(ingress, []));
     if (failures.isEmpty) for (const uid of this.#managedUids) if (!servedUids.has(uid)) this.#managedUids.delete(uid);
-    return againAfterMs;
+    return requeueAfterMs;
   }
 
   async #write(ingress: Observed<Ingress>, addresses: readonly string[]): Promise<void> {

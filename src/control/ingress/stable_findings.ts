@@ -17,15 +17,15 @@ export class StableFindings {
 
   /**
    * Takes the current findings. Returns those to report now (`ready`), and the time until the next one is due
-   * (`againAfterMs`).
+   * (`requeueAfterMs`).
    */
   update(
     findings: readonly IngressFinding[],
     nowMs: number,
-  ): { readonly ready: readonly IngressFinding[]; readonly againAfterMs: number | undefined } {
+  ): { readonly ready: readonly IngressFinding[]; readonly requeueAfterMs: number | undefined } {
     const currentKeys = new Set<string>();
     const ready: IngressFinding[] = [];
-    let againAfterMs: number | undefined;
+    let requeueAfterMs: number | undefined;
     for (const finding of findings) {
       const key = JSON.stringify([finding.ingress.metadata.uid, finding.reason, finding.message]);
       if (currentKeys.has(key)) continue;
@@ -36,9 +36,9 @@ export class StableFindings {
         dueMs = rejectionReasons.includes(finding.reason) ? nowMs + rejectionRepeatMs : Number.POSITIVE_INFINITY;
       }
       this.#dueMs.set(key, dueMs);
-      if (Number.isFinite(dueMs)) againAfterMs = Math.min(againAfterMs ?? dueMs - nowMs, dueMs - nowMs);
+      if (Number.isFinite(dueMs)) requeueAfterMs = Math.min(requeueAfterMs ?? dueMs - nowMs, dueMs - nowMs);
     }
     for (const key of this.#dueMs.keys()) if (!currentKeys.has(key)) this.#dueMs.delete(key);
-    return { ready, againAfterMs };
+    return { ready, requeueAfterMs };
   }
 }

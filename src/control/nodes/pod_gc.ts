@@ -19,7 +19,7 @@ const nodeGoneCause: DisruptionCause = { reason: "DeletionByPodGC", message: "Po
 export interface PodGarbage {
   readonly pod: ObservedPod;
   /** The pod's node no longer exists, so the pod is marked as disrupted. */
-  readonly lost: boolean;
+  readonly isNodeGone: boolean;
 }
 
 export interface NodeState {
@@ -42,8 +42,9 @@ export function planPodGarbage(
   for (const pod of pods) {
     const { nodeName } = pod.spec;
     const isTerminating = pod.metadata.deletionTimestamp !== undefined;
-    if (nodeName && nodes.isGone(nodeName)) garbage.set(pod, { pod, lost: true });
-    else if (isTerminating && (!nodeName || nodes.isOutOfService(nodeName))) garbage.set(pod, { pod, lost: false });
+    if (nodeName && nodes.isGone(nodeName)) garbage.set(pod, { pod, isNodeGone: true });
+    else if (isTerminating && (!nodeName || nodes.isOutOfService(nodeName)))
+      garbage.set(pod, { pod, isNodeGone: false });
   }
   const terminated = pods.filter(isPodTerminal);
   const deletionOrder = ({ status, metadata }: ObservedPod) =>
@@ -53,7 +54,7 @@ export function planPodGarbage(
       ? [...terminated].sort((a, b) => (deletionOrder(a) < deletionOrder(b) ? -1 : 1))
       : [];
   for (const pod of inDeletionOrder.slice(0, terminated.length - maxRetained))
-    if (!garbage.has(pod)) garbage.set(pod, { pod, lost: false });
+    if (!garbage.has(pod)) garbage.set(pod, { pod, isNodeGone: false });
   return [...garbage.values()];
 }
 
@@ -93,13 +94,16 @@ export async function runPodGarbageCollector(context: ControlContext, signal: Ab
       },
     };
     const abandonedPullPods = pods.list().filter((pod) => isAbandonedPull(pod, clock.now()));
-    for (const { pod, lost } of [
+    for (const { pod, isNodeGone } of [
       ...planPodGarbage(pods.list(), nodeState),
-      ...abandonedPullPods.map((pod) => ({ pod, lost: false })),
+      ...abandonedPullPods.map((pod) => ({ pod, isNodeGone: false })),
     ]) {
       if (signal.aborted) return;
       try {
-        await disruptPod(context, pod, lost ? nodeGoneCause : undefined, { gracePeriodSeconds: 0, failed: true });
+        await disruptPod(context, pod, isNodeGone ? nodeGoneCause : undefined, {
+          gracePeriodSeconds: 0,
+          markFailed: true,
+        });
       } catch (error) {
         if (!signal.aborted)
           log.warn("cannot delete a pod of a lost node", { pod: pod.metadata.name, error: describeError(error) });

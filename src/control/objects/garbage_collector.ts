@@ -24,7 +24,7 @@ export type OwnerState =
 export type CollectionPlan =
   | { readonly action: "keep" }
   /** Some owners are gone but others remain, so only the dangling references are removed. */
-  | { readonly action: "release"; readonly from: readonly string[] }
+  | { readonly action: "release"; readonly ownerUids: readonly string[] }
   | { readonly action: "delete"; readonly policy: "Background" | "Foreground" | "Orphan" };
 
 /** Decides what to do with an object, given the states of its owners. */
@@ -35,7 +35,7 @@ export function planCollection(
 ): CollectionPlan {
   const nonSolidOwners = [...states].filter(([, state]) => state !== "solid").map(([uid]) => uid);
   if (states.size === 0 || nonSolidOwners.length === 0) return { action: "keep" };
-  if (nonSolidOwners.length < states.size) return { action: "release", from: nonSolidOwners };
+  if (nonSolidOwners.length < states.size) return { action: "release", ownerUids: nonSolidOwners };
   const hasWaitingOwner = [...states.values()].includes("waiting");
   if (hasWaitingOwner && hasDependents) return { action: "delete", policy: "Foreground" };
   const { finalizers = [] } = object.metadata;
@@ -140,7 +140,7 @@ export function runGarbageCollector(
     }
     const plan = planCollection(latest, states, dependentsOf(latest.metadata.uid).length > 0);
     if (plan.action === "release") {
-      const remaining = owners.filter(({ uid }) => !plan.from.includes(uid));
+      const remaining = owners.filter(({ uid }) => !plan.ownerUids.includes(uid));
       await setOwners(client, kind, latest, remaining);
     } else if (plan.action === "delete") {
       const { uid, resourceVersion } = latest.metadata;

@@ -128,7 +128,7 @@ export function runNamespaceController(
     const kinds = context.kinds.kinds.filter((kind) => kind.namespaced && isStoredVersion(kind) && canBeEmptied(kind));
     // If the namespace has conditions, an earlier pass has already deleted objects, so it is too late to save them.
     if (!uidsSavedForUndelete.has(namespace.metadata.uid) && !namespace.status.conditions?.length) {
-      await context.deletions?.keepNamespace(namespace, kinds);
+      await context.deletions?.saveNamespace(namespace, kinds);
       uidsSavedForUndelete.add(namespace.metadata.uid);
     }
     // Delete pods first, because a terminating pod still needs its ServiceAccount, policies and claims.

@@ -12,14 +12,14 @@ export class ClusterState {
   /** The version of each pod that was counted, and its node, keyed by pod UID. */
   readonly #placements = new Map<string, { readonly pod: ObservedPod; readonly nodeName: string }>();
   /** The sorted node names. Undefined if the cache must be rebuilt. */
-  #names: readonly string[] | undefined;
+  #sortedNames: readonly string[] | undefined;
   /** The cached result of `views`. Undefined if it must be rebuilt. */
   #sortedViews: readonly NodeView[] | undefined;
 
   /** The nodes that are not being deleted, sorted by name. */
   get views(): readonly NodeView[] {
-    this.#names ??= [...this.#views.keys()].sort();
-    this.#sortedViews ??= this.#names.flatMap((name) => {
+    this.#sortedNames ??= [...this.#views.keys()].sort();
+    this.#sortedViews ??= this.#sortedNames.flatMap((name) => {
       const view = this.#views.get(name);
       return view === undefined || view.node.metadata.deletionTimestamp !== undefined ? [] : [view];
     });
@@ -29,25 +29,25 @@ export class ClusterState {
   setNode(node: Observed<Node>): void {
     const { name } = node.metadata;
     const existing = this.#views.get(name);
-    if (existing === undefined) this.#names = undefined;
+    if (existing === undefined) this.#sortedNames = undefined;
     this.#set(name, nodeView(node, existing?.pods ?? this.#podsOf(name)));
   }
 
   removeNode(name: string): void {
     this.#views.delete(name);
-    this.#names = undefined;
+    this.#sortedNames = undefined;
     this.#sortedViews = undefined;
   }
 
   /** Counts the pod against the node, replacing any earlier version of the pod. */
-  place(pod: ObservedPod, nodeName: string): void {
-    this.remove(pod.metadata.uid);
+  setPod(pod: ObservedPod, nodeName: string): void {
+    this.removePod(pod.metadata.uid);
     this.#placements.set(pod.metadata.uid, { pod, nodeName });
     const view = this.#views.get(nodeName);
     if (view !== undefined) this.#set(nodeName, withPod(view, pod));
   }
 
-  remove(uid: string): void {
+  removePod(uid: string): void {
     const placement = this.#placements.get(uid);
     if (placement === undefined) return;
     this.#placements.delete(uid);

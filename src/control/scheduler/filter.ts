@@ -10,14 +10,14 @@ export interface Unschedulable {
    * The names of the plugins that rejected a node. The pod is retried only after a change that is relevant to one of
    * these plugins. Empty if there are no nodes.
    */
-  readonly by: ReadonlySet<string>;
+  readonly rejectedBy: ReadonlySet<string>;
   /** The failure of each node, keyed by node name. Empty if a plugin rejected the pod before checking any node. */
   readonly filterFailures: ReadonlyMap<string, FilterFailure>;
 }
 
 export type FilterResult =
-  | { readonly fitting: readonly NodeView[]; readonly rejection?: undefined }
-  | { readonly fitting?: undefined; readonly rejection: Unschedulable };
+  | { readonly feasibleNodes: readonly NodeView[]; readonly rejection?: undefined }
+  | { readonly feasibleNodes?: undefined; readonly rejection: Unschedulable };
 
 /**
  * The pods that have preempted other pods and are waiting for them to terminate, keyed by their nominated node's name.
@@ -25,26 +25,26 @@ export type FilterResult =
 export type NominatedPods = ReadonlyMap<string, readonly ObservedPod[]>;
 
 /** Returns the feasible nodes, or the reason why there are none. */
-export function fittingNodes(
+export function findFeasibleNodes(
   pod: ObservedPod,
   nodes: readonly NodeView[],
   plugins: readonly SchedulerPlugin[],
   nominated: NominatedPods = new Map(),
 ): FilterResult {
-  const emptyRejection = { by: new Set<string>(), filterFailures: new Map<string, FilterFailure>() };
+  const emptyRejection = { rejectedBy: new Set<string>(), filterFailures: new Map<string, FilterFailure>() };
   if (nodes.length === 0) return { rejection: { ...emptyRejection, message: "no nodes available to schedule pods" } };
-  const rules = prepareRules(pod, nodes, plugins);
+  const rules = prepareFilters(pod, nodes, plugins);
   if ("rejection" in rules) {
     const message = `${unavailablePrefix(nodes)}: ${rules.rejection}. not found`;
-    return { rejection: { ...emptyRejection, message, by: new Set([rules.name]) } };
+    return { rejection: { ...emptyRejection, message, rejectedBy: new Set([rules.name]) } };
   }
   // The pod must fit both with and without the nominated pods, because those pods may never be bound to their nominated
   // nodes.
   const viewsWithNominatedPods = nodes.map((view) =>
     (nominated.get(view.node.metadata.name) ?? []).reduce(withPod, view),
   );
-  const nominatedRules = nominated.size > 0 ? prepareRules(pod, viewsWithNominatedPods, plugins) : undefined;
-  const fitting: NodeView[] = [];
+  const nominatedRules = nominated.size > 0 ? prepareFilters(pod, viewsWithNominatedPods, plugins) : undefined;
+  const feasibleNodes: NodeView[] = [];
   const filterFailures = new Map<string, FilterFailure>();
   const rejectingPlugins = new Set<string>();
   for (const [at, view] of nodes.entries()) {
@@ -55,30 +55,30 @@ export function fittingNodes(
         : undefined;
     const failure = nominatedFailure ?? filterFailureOf(rules, view);
     if (failure === undefined) {
-      fitting.push(view);
+      feasibleNodes.push(view);
       continue;
     }
     filterFailures.set(view.node.metadata.name, failure.filterFailure);
     rejectingPlugins.add(failure.name);
   }
-  if (fitting.length > 0) return { fitting };
+  if (feasibleNodes.length > 0) return { feasibleNodes };
   const reasons = [...filterFailures.values()].flatMap((filterFailure) => filterFailure.reasons);
   return {
     rejection: {
       message: `${unavailablePrefix(nodes)}: ${reasonCounts(reasons)}.`,
-      by: rejectingPlugins,
+      rejectedBy: rejectingPlugins,
       filterFailures,
     },
   };
 }
 
-type Rules = readonly { readonly name: string; readonly check: NodeCheck }[];
+type PreparedFilters = readonly { readonly name: string; readonly check: NodeCheck }[];
 
-function prepareRules(
+function prepareFilters(
   pod: ObservedPod,
   nodes: readonly NodeView[],
   plugins: readonly SchedulerPlugin[],
-): Rules | { readonly name: string; readonly rejection: string } {
+): PreparedFilters | { readonly name: string; readonly rejection: string } {
   const rules: { name: string; check: NodeCheck }[] = [];
   for (const plugin of plugins) {
     const check = plugin.prepare(pod, nodes);
@@ -90,7 +90,7 @@ function prepareRules(
 }
 
 function filterFailureOf(
-  rules: Rules,
+  rules: PreparedFilters,
   view: NodeView,
 ): { readonly name: string; readonly filterFailure: FilterFailure } | undefined {
   for (const { name, check } of rules) {
@@ -107,7 +107,7 @@ export function filterFailureOn(
   nodes: readonly NodeView[],
   plugins: readonly SchedulerPlugin[],
 ): FilterFailure | undefined {
-  const rules = prepareRules(pod, nodes, plugins);
+  const rules = prepareFilters(pod, nodes, plugins);
   return "rejection" in rules
     ? { reasons: [rules.rejection], resolvable: false }
     : filterFailureOf(rules, view)?.filterFailure;

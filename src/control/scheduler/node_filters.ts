@@ -25,10 +25,10 @@ function nodePropertyFilter(
       (pod) =>
       ({ node }) =>
         isSuitable(pod, node) ? undefined : filterFailure,
-    mayHelp: (pod, { what, now, before }) =>
+    mayHelp: (pod, { what, after, before }) =>
       what === "node" &&
-      now !== undefined &&
-      isSuitable(pod, now) &&
+      after !== undefined &&
+      isSuitable(pod, after) &&
       (before === undefined || !isSuitable(pod, before)),
   };
 }
@@ -94,7 +94,7 @@ const hostPortFilter: SchedulerPlugin = {
       ? change.before === undefined
       : change.before !== undefined &&
         hasPortConflict(pod, [change.before]) &&
-        !hasPortConflict(pod, change.now ? [change.now] : []),
+        !hasPortConflict(pod, change.after ? [change.after] : []),
 };
 
 function hasPorts({ spec }: ObservedPod): boolean {
@@ -112,18 +112,18 @@ const resourceFilter: SchedulerPlugin = {
   name: "NodeResourcesFit",
   prepare: (pod) => (view) => insufficientResources(pod, view),
   mayHelp(pod, change) {
-    if (change.what === "node") return change.now !== undefined && hasAllocatableChanged(change);
-    const { before, now } = change;
+    if (change.what === "node") return change.after !== undefined && hasAllocatableChanged(change);
+    const { before, after } = change;
     if (before === undefined) return false;
-    if (now === undefined) return true;
-    const [previous, current] = [podRequests(before), podRequests(now)];
+    if (after === undefined) return true;
+    const [previous, current] = [podRequests(before), podRequests(after)];
     return [...podRequests(pod).keys()].some((name) => (current.get(name) ?? 0) < (previous.get(name) ?? 0));
   },
 };
 
-function hasAllocatableChanged({ before, now }: Extract<ClusterChange, { what: "node" }>): boolean {
+function hasAllocatableChanged({ before, after }: Extract<ClusterChange, { what: "node" }>): boolean {
   const previous = before?.status.allocatable ?? {};
-  return Object.entries(now?.status.allocatable ?? {}).some(([name, amount]) => previous[name] !== amount);
+  return Object.entries(after?.status.allocatable ?? {}).some(([name, amount]) => previous[name] !== amount);
 }
 
 function insufficientResources(pod: ObservedPod, view: NodeView): FilterFailure | undefined {

@@ -1,7 +1,7 @@
 import type { Node } from "../../kinds/core/node.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import type { ObservedPod } from "../pod_state.ts";
-import { type Amounts, add, amountsOf, podLoad, podRequests } from "./requests.ts";
+import { type Amounts, add, amountsOf, podRequests, podScoringRequests } from "./requests.ts";
 
 /** Pods that are equivalent for scheduling: same namespace, labels and pod affinity terms. */
 export interface EquivalentPods {
@@ -14,13 +14,13 @@ export interface NodeView {
   readonly node: Observed<Node>;
   readonly pods: readonly ObservedPod[];
   /** The same pods, grouped by equivalence key. The keys are comparable across nodes. */
-  readonly equivalent: ReadonlyMap<string, EquivalentPods>;
+  readonly equivalentPods: ReadonlyMap<string, EquivalentPods>;
   /** The number of pods that have pod affinity or anti-affinity. */
   readonly podsWithAffinity: number;
   readonly allocatable: Amounts;
   readonly requested: Amounts;
   /** The CPU and memory requests used for scoring, with defaults for pods that request nothing. */
-  readonly load: Amounts;
+  readonly scoringRequests: Amounts;
 }
 
 export function nodeView(node: Observed<Node>, pods: readonly ObservedPod[]): NodeView {
@@ -29,11 +29,11 @@ export function nodeView(node: Observed<Node>, pods: readonly ObservedPod[]): No
   const empty = {
     node,
     pods: [],
-    equivalent: new Map(),
+    equivalentPods: new Map(),
     podsWithAffinity: 0,
     allocatable,
     requested: none,
-    load: none,
+    scoringRequests: none,
   };
   return changedView(empty, pods, pods, 1);
 }
@@ -62,19 +62,19 @@ function changedView(
   sign: 1 | -1,
 ): NodeView {
   const requested = new Map(view.requested);
-  const load = new Map(view.load);
-  const equivalent = new Map(view.equivalent);
+  const load = new Map(view.scoringRequests);
+  const equivalent = new Map(view.equivalentPods);
   let { podsWithAffinity } = view;
   for (const pod of difference) {
     add(requested, podRequests(pod), sign);
-    add(load, podLoad(pod), sign);
+    add(load, podScoringRequests(pod), sign);
     if (hasPodAffinity(pod)) podsWithAffinity += sign;
     const key = equivalenceKeyOf(pod);
     const { sample = pod, count = 0 } = equivalent.get(key) ?? {};
     if (count + sign === 0) equivalent.delete(key);
     else equivalent.set(key, { sample, count: count + sign });
   }
-  return { ...view, pods, equivalent, podsWithAffinity, requested, load };
+  return { ...view, pods, equivalentPods: equivalent, podsWithAffinity, requested, scoringRequests: load };
 }
 
 function hasPodAffinity({ spec }: ObservedPod): boolean {

@@ -13,7 +13,7 @@ export const schedulerName = "default-scheduler";
 
 /** A reservation, with the name of the plugin that made it. */
 export interface PluginReservation {
-  readonly by: SchedulerPlugin["name"];
+  readonly pluginName: SchedulerPlugin["name"];
   readonly reservation: Reservation;
 }
 
@@ -32,8 +32,8 @@ export function schedulingActions(context: ControlContext, signal: AbortSignal) 
     const { namespace = "", name, uid } = pod.metadata;
     let step = "";
     try {
-      for (const { by, reservation } of reservations) {
-        step = `running PreBind plugin "${by}"`;
+      for (const { pluginName, reservation } of reservations) {
+        step = `running PreBind plugin "${pluginName}"`;
         await reservation.preBind?.(signal);
       }
       step = "binding rejected";

@@ -15,12 +15,12 @@ export interface FilterFailure {
 export type NodeCheck = (view: NodeView) => FilterFailure | undefined;
 
 /**
- * A change to a node, or to a pod on a node. `before` is undefined for an addition, and `now` is undefined for a
+ * A change to a node, or to a pod on a node. `before` is undefined for an addition, and `after` is undefined for a
  * removal.
  */
 export type ClusterChange =
-  | { readonly what: "node"; readonly before: Observed<Node> | undefined; readonly now: Observed<Node> | undefined }
-  | { readonly what: "pod"; readonly before: ObservedPod | undefined; readonly now: ObservedPod | undefined };
+  | { readonly what: "node"; readonly before: Observed<Node> | undefined; readonly after: Observed<Node> | undefined }
+  | { readonly what: "pod"; readonly before: ObservedPod | undefined; readonly after: ObservedPod | undefined };
 
 /**
  * A scheduling constraint, and any work that is needed before a pod is bound. A plugin may assume:
@@ -63,10 +63,10 @@ export interface Reservation {
 /** The dependencies of a plugin. Informers that the plugin requests are synced before the first pod is scheduled. */
 export interface PluginHost extends ControlContext {
   /**
-   * Retries the pods that this plugin rejected and that match the `filter` predicate. Set `atOnce` to skip their
+   * Retries the pods that this plugin rejected and that match the `filter` predicate. Set `skipBackoff` to skip their
    * backoff.
    */
-  retry(filter?: (pod: ObservedPod) => boolean, options?: { readonly atOnce?: boolean }): void;
+  retry(filter?: (pod: ObservedPod) => boolean, options?: { readonly skipBackoff?: boolean }): void;
 }
 
 export type PluginFactory = (host: PluginHost) => SchedulerPlugin;

@@ -1,7 +1,7 @@
 import type { Observed } from "../../kinds/kind.ts";
 import type { PodDisruptionBudget } from "../../kinds/policy/pod_disruption_budget.ts";
 import type { ObservedPod } from "../pod_state.ts";
-import { fittingNodes } from "./filter.ts";
+import { findFeasibleNodes } from "./filter.ts";
 import { nodeFilters } from "./node_filters.ts";
 import type { NodeView } from "./node_view.ts";
 import { type NamespaceLabels, podAffinityRule } from "./pod_affinity.ts";
@@ -25,10 +25,11 @@ export function chooseNode(
   labelsOf: NamespaceLabels = () => undefined,
 ): SchedulingDecision {
   const plugins = [...nodeFilters, topologySpread, podAffinityRule(labelsOf)];
-  const { fitting, rejection } = fittingNodes(pod, nodes, plugins);
-  if (rejection === undefined) return { nodeName: bestNode(pod, fitting, nodes, labelsOf)?.node.metadata.name ?? "" };
+  const { feasibleNodes, rejection } = findFeasibleNodes(pod, nodes, plugins);
+  if (rejection === undefined)
+    return { nodeName: bestNode(pod, feasibleNodes, nodes, labelsOf)?.node.metadata.name ?? "" };
   if (rejection.filterFailures.size === 0) return { message: rejection.message };
-  const plan = planPreemption(pod, rejection, { nodes, plugins, budgets, nominated: undefined });
+  const plan = planPreemption(pod, rejection, { nodes, plugins, budgets, nominatedNodeName: undefined });
   const message = unschedulableMessage(rejection, plan);
   return plan.nodeName === undefined ? { message } : { message, preemption: plan };
 }

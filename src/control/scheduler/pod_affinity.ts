@@ -74,14 +74,14 @@ export function podAffinityRule(labelsOf: NamespaceLabels): SchedulerPlugin {
       // Any new node may help a pod that was rejected because of existing pods' anti-affinity.
       if (change.what === "node")
         return change.before === undefined || terms.some(({ topologyKey }) => changesDomain(change, topologyKey));
-      const { before, now } = change;
+      const { before, after } = change;
       const isMatched = (term: Term, other: ObservedPod | undefined) =>
         other !== undefined && matches(term, pod, other);
       const hasAntiAffinityToPod = (other: ObservedPod | undefined) =>
         other !== undefined && antiAffinityTerms(other).some((term) => matches(term, other, pod));
       return (
-        terms.some((term) => isMatched(term, before) !== isMatched(term, now)) ||
-        (hasAntiAffinityToPod(before) && !hasAntiAffinityToPod(now))
+        terms.some((term) => isMatched(term, before) !== isMatched(term, after)) ||
+        (hasAntiAffinityToPod(before) && !hasAntiAffinityToPod(after))
       );
     },
   };
@@ -129,7 +129,7 @@ function groupsOn(nodes: readonly NodeView[]): ReadonlyMap<string, PodGroup> {
   if (cached !== undefined) return cached;
   const groups = new Map<string, PodGroup>();
   for (const view of nodes) {
-    for (const [key, { sample, count }] of view.equivalent) {
+    for (const [key, { sample, count }] of view.equivalentPods) {
       const group = groups.get(key);
       if (group === undefined) groups.set(key, { sample, views: [view], counts: [count] });
       else {

@@ -19,7 +19,7 @@ export type PreemptionPlan =
       /** Why preemption does not help. The text matches Kubernetes. */
       readonly message: string;
       /** True if victims are already terminating on the pod's nominated node. */
-      readonly waits: boolean;
+      readonly isWaitingForVictims: boolean;
     };
 
 /** The message for an unschedulable pod's condition and event. */
@@ -33,12 +33,12 @@ interface PreemptionContext {
   readonly plugins: readonly SchedulerPlugin[];
   readonly budgets: readonly Observed<PodDisruptionBudget>[];
   /** The node that an earlier preemption nominated for the pod. */
-  readonly nominated: string | undefined;
+  readonly nominatedNodeName: string | undefined;
 }
 
 interface Candidate extends Preemption {
   /** The number of victims whose preemption violates a PodDisruptionBudget. */
-  readonly violations: number;
+  readonly budgetViolations: number;
 }
 
 /**
@@ -46,16 +46,16 @@ interface Candidate extends Preemption {
  * violations, then the one with the lowest-priority victims, then the one with the fewest victims.
  */
 export function planPreemption(pod: ObservedPod, rejection: Unschedulable, context: PreemptionContext): PreemptionPlan {
-  const { nodes, nominated } = context;
+  const { nodes, nominatedNodeName } = context;
   if (pod.spec.preemptionPolicy === "Never")
-    return { message: "not eligible due to preemptionPolicy=Never.", waits: false };
-  const nominatedView = nodes.find(({ node }) => node.metadata.name === nominated);
+    return { message: "not eligible due to preemptionPolicy=Never.", isWaitingForVictims: false };
+  const nominatedView = nodes.find(({ node }) => node.metadata.name === nominatedNodeName);
   if (
     nominatedView &&
     rejection.filterFailures.get(nominatedView.node.metadata.name)?.resolvable !== false &&
     nominatedView.pods.some(isTerminatingVictimOf(pod))
   )
-    return { message: "not eligible due to a terminating pod on the nominated node.", waits: true };
+    return { message: "not eligible due to a terminating pod on the nominated node.", isWaitingForVictims: true };
   const reasons: string[] = [];
   const candidates: Candidate[] = [];
   for (const view of nodes) {
@@ -71,7 +71,7 @@ export function planPreemption(pod: ObservedPod, rejection: Unschedulable, conte
     (current, each) => (current === undefined || isLessDisruptive(each, current) ? each : current),
     undefined,
   );
-  return best ?? { message: `${unavailablePrefix(nodes)}: ${reasonCounts(reasons)}.`, waits: false };
+  return best ?? { message: `${unavailablePrefix(nodes)}: ${reasonCounts(reasons)}.`, isWaitingForVictims: false };
 }
 
 const priorityOf = ({ spec }: ObservedPod) => spec.priority ?? 0;
@@ -106,19 +106,19 @@ function candidateOn(
   let remaining = withoutPods(view, (other) => removable.has(other));
   const filterFailure = failureOn(remaining);
   if (filterFailure !== undefined) return { reasons: filterFailure.reasons };
-  const { guarded, others } = splitByBudget([...lowerPriority].sort(byImportance), budgets);
+  const { violating, others } = splitByBudget([...lowerPriority].sort(byImportance), budgets);
   const victims: ObservedPod[] = [];
   let violations = 0;
-  for (const other of [...guarded, ...others]) {
+  for (const other of [...violating, ...others]) {
     const withPodRestored = withPod(remaining, other);
     if (failureOn(withPodRestored) === undefined) {
       remaining = withPodRestored;
       continue;
     }
     victims.push(other);
-    if (guarded.includes(other)) violations++;
+    if (violating.includes(other)) violations++;
   }
-  return { nodeName: view.node.metadata.name, victims: victims.sort(byImportance), violations };
+  return { nodeName: view.node.metadata.name, victims: victims.sort(byImportance), budgetViolations: violations };
 }
 
 /** A pod that has not started sorts after all others. */
@@ -132,12 +132,12 @@ function byImportance(a: ObservedPod, b: ObservedPod): number {
 }
 
 /**
- * Splits the pods into those whose preemption would violate a PodDisruptionBudget (`guarded`) and the others. Assumes
+ * Splits the pods into those whose preemption would violate a PodDisruptionBudget (`violating`) and the others. Assumes
  * that the pods are preempted in the given order.
  */
 function splitByBudget(pods: readonly ObservedPod[], budgets: PreemptionContext["budgets"]) {
   const remaining = new Map(budgets.map((budget) => [budget, budget.status.disruptionsAllowed]));
-  const guarded: ObservedPod[] = [];
+  const violating: ObservedPod[] = [];
   const others: ObservedPod[] = [];
   for (const pod of pods) {
     let isGuarded = false;
@@ -146,9 +146,9 @@ function splitByBudget(pods: readonly ObservedPod[], budgets: PreemptionContext[
       remaining.set(budget, allowed - 1);
       if (allowed <= 0) isGuarded = true;
     }
-    (isGuarded ? guarded : others).push(pod);
+    (isGuarded ? violating : others).push(pod);
   }
-  return { guarded, others };
+  return { violating, others };
 }
 
 /** Whether `a` is less disruptive than `b`. False on a tie, so that the earlier candidate wins. */
@@ -164,7 +164,7 @@ function isLessDisruptive(a: Candidate, b: Candidate): boolean {
     return highestPriorityVictims.map(startTimeOf).sort()[0] ?? "";
   };
   const difference =
-    a.violations - b.violations ||
+    a.budgetViolations - b.budgetViolations ||
     (topVictimA && topVictimB
       ? priorityOf(topVictimA) - priorityOf(topVictimB)
       : a.victims.length - b.victims.length) ||

@@ -87,7 +87,7 @@ export class SchedulingQueue {
   }
 
   /** Requeues a pod because the pod itself changed, and may fit now. */
-  changed(key: string): void {
+  onPodChanged(key: string): void {
     const parked = this.#unschedulable.get(key);
     if (parked !== undefined) this.#wake(parked.entry, false);
   }

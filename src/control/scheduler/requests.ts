@@ -83,15 +83,15 @@ const defaultRequests: Amounts = new Map([
   ["memory", 200 * 1024 * 1024],
 ]);
 
-const loadCache = new WeakMap<ObservedPod, Amounts>();
+const scoringRequestsCache = new WeakMap<ObservedPod, Amounts>();
 
 /** The CPU and memory requests used for scoring. */
-export function podLoad(pod: ObservedPod): Amounts {
-  let load = loadCache.get(pod);
+export function podScoringRequests(pod: ObservedPod): Amounts {
+  let load = scoringRequestsCache.get(pod);
   if (load === undefined) {
     const requests = podRequests(pod);
     load = new Map([...defaultRequests].map(([name, amount]) => [name, requests.get(name) || amount]));
-    loadCache.set(pod, load);
+    scoringRequestsCache.set(pod, load);
   }
   return load;
 }

@@ -284,7 +284,7 @@ test("the queue orders pods by priority and retries unschedulable pods after a b
     expect(await queue.next()).toBeUndefined();
   }));
 
-test("waking with atOnce skips the back-off", () =>
+test("waking with skipBackoff skips the back-off", () =>
   simulate(1, async ({ clock }) => {
     const queue = new SchedulingQueue(clock);
     queue.add("low", "1", 0);

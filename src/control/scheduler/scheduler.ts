@@ -13,7 +13,7 @@ import type { ControlContext } from "../context.ts";
 import { isPodTerminal, type ObservedPod, podCondition } from "../pod_state.ts";
 import { same } from "../same.ts";
 import { ClusterState } from "./cluster_state.ts";
-import { fittingNodes, type Unschedulable } from "./filter.ts";
+import { findFeasibleNodes, type Unschedulable } from "./filter.ts";
 import { Nominations } from "./nominations.ts";
 import { schedulerName, schedulingActions } from "./outcome.ts";
 import type { ClusterChange, PluginFactory, SchedulerPlugin } from "./plugin.ts";
@@ -61,11 +61,11 @@ export async function runScheduler(context: ControlContext, signal: AbortSignal)
 
   const createPlugin = (makePlugin: PluginFactory): SchedulerPlugin => {
     let name = "";
-    const retry = (isAffected: (pod: ObservedPod) => boolean = () => true, { atOnce = false } = {}) =>
+    const retry = (isAffected: (pod: ObservedPod) => boolean = () => true, { skipBackoff = false } = {}) =>
       queue.wake((key, rejectedBy) => {
         const pod = rejectedBy.has(name) ? pods.byKey(key) : undefined;
         return pod !== undefined && isAffected(pod);
-      }, atOnce);
+      }, skipBackoff);
     const plugin = makePlugin({ ...context, retry });
     name = plugin.name;
     return plugin;
@@ -86,8 +86,8 @@ export async function runScheduler(context: ControlContext, signal: AbortSignal)
     if (!awaitsScheduling(pod)) queue.remove(keyOf(pod));
     else if (!assumed.has(uid)) queue.add(keyOf(pod), uid, pod.spec.priority ?? 0);
     const { nodeName } = pod.spec;
-    if (nodeName && !isPodTerminal(pod)) state.place(pod, nodeName);
-    else if (!assumed.has(uid)) state.remove(uid);
+    if (nodeName && !isPodTerminal(pod)) state.setPod(pod, nodeName);
+    else if (!assumed.has(uid)) state.removePod(uid);
     if (!awaitsScheduling(pod)) nominations.remove(uid);
   };
   const ifOccupyingNode = (pod: ObservedPod) => (pod.spec.nodeName && !isPodTerminal(pod) ? pod : undefined);
@@ -96,28 +96,28 @@ export async function runScheduler(context: ControlContext, signal: AbortSignal)
       trackPod(pod);
       const { nominatedNodeName } = pod.status;
       if (awaitsScheduling(pod) && nominatedNodeName) nominations.set(pod, nominatedNodeName);
-      if (ifOccupyingNode(pod)) onClusterChange({ what: "pod", before: undefined, now: pod });
+      if (ifOccupyingNode(pod)) onClusterChange({ what: "pod", before: undefined, after: pod });
     },
     update: (pod, old) => {
       trackPod(pod);
-      if (awaitsScheduling(pod) && !same(pendingPodFields(pod), pendingPodFields(old))) queue.changed(keyOf(pod));
+      if (awaitsScheduling(pod) && !same(pendingPodFields(pod), pendingPodFields(old))) queue.onPodChanged(keyOf(pod));
       const [before, now] = [ifOccupyingNode(old), ifOccupyingNode(pod)];
       if (!same(before && boundPodFields(before), now && boundPodFields(now)))
-        onClusterChange({ what: "pod", before, now });
+        onClusterChange({ what: "pod", before, after: now });
     },
     delete: (pod) => {
       const { uid } = pod.metadata;
       const podThatFreedResources = ifOccupyingNode(pod) ?? nominations.remove(uid);
       assumed.delete(uid);
-      state.remove(uid);
+      state.removePod(uid);
       queue.remove(keyOf(pod));
-      if (podThatFreedResources) onClusterChange({ what: "pod", before: podThatFreedResources, now: undefined });
+      if (podThatFreedResources) onClusterChange({ what: "pod", before: podThatFreedResources, after: undefined });
     },
   });
   nodes.on({
     add: (node) => {
       state.setNode(node);
-      onClusterChange({ what: "node", before: undefined, now: node });
+      onClusterChange({ what: "node", before: undefined, after: node });
     },
     update: (node, old) => {
       state.setNode(node);
@@ -127,28 +127,28 @@ export async function runScheduler(context: ControlContext, signal: AbortSignal)
         metadata.labels,
         metadata.deletionTimestamp,
       ];
-      if (!same(relevantFields(node), relevantFields(old))) onClusterChange({ what: "node", before: old, now: node });
+      if (!same(relevantFields(node), relevantFields(old))) onClusterChange({ what: "node", before: old, after: node });
     },
     delete: (node) => {
       state.removeNode(node.metadata.name);
-      onClusterChange({ what: "node", before: node, now: undefined });
+      onClusterChange({ what: "node", before: node, after: undefined });
     },
   });
 
   const assumeAndBind = async (pod: ObservedPod, nodeName: string) => {
     const { uid } = pod.metadata;
     assumed.add(uid);
-    state.place(pod, nodeName);
+    state.setPod(pod, nodeName);
     nominations.remove(uid);
     const reservations = plugins.flatMap((plugin) => {
       const reservation = plugin.reserve?.(pod, nodeName);
-      return reservation ? [{ by: plugin.name, reservation }] : [];
+      return reservation ? [{ pluginName: plugin.name, reservation }] : [];
     });
     if (await actions.bind(pod, nodeName, reservations)) return;
     // If the binding succeeded despite the error, the informer reports it.
     if (!assumed.delete(uid)) return;
-    state.remove(uid);
-    onClusterChange({ what: "pod", before: pod, now: undefined });
+    state.removePod(uid);
+    onClusterChange({ what: "pod", before: pod, after: undefined });
     clock.schedule(bindRetryMs, () => {
       const latest = pods.byKey(keyOf(pod));
       if (latest !== undefined) trackPod(latest);
@@ -163,11 +163,11 @@ export async function runScheduler(context: ControlContext, signal: AbortSignal)
             nodes: nominations.addToViews(state.views, pod),
             plugins,
             budgets: budgets.list(),
-            nominated: previousNomination,
+            nominatedNodeName: previousNomination,
           })
         : undefined;
     if (plan?.nodeName === undefined) {
-      const nominatedNode = plan?.waits ? previousNomination : undefined;
+      const nominatedNode = plan?.isWaitingForVictims ? previousNomination : undefined;
       if (nominatedNode === undefined) nominations.remove(pod.metadata.uid);
       await actions.refuse(pod, unschedulableMessage(rejection, plan), nominatedNode);
       return;
@@ -177,12 +177,12 @@ export async function runScheduler(context: ControlContext, signal: AbortSignal)
     await Promise.all(
       outrankedPods.map((other) => {
         nominations.remove(other.metadata.uid);
-        queue.changed(keyOf(other));
+        queue.onPodChanged(keyOf(other));
         return actions.withdraw(other);
       }),
     );
     await actions.refuse(pod, unschedulableMessage(rejection, plan), plan.nodeName);
-    if (!(await actions.preempt(pod, plan))) queue.changed(keyOf(pod));
+    if (!(await actions.preempt(pod, plan))) queue.onPodChanged(keyOf(pod));
   };
 
   const close = () => queue.close();
@@ -196,14 +196,15 @@ export async function runScheduler(context: ControlContext, signal: AbortSignal)
     const pod = pods.byKey(key);
     if (pod === undefined || !awaitsScheduling(pod) || assumed.has(pod.metadata.uid)) continue;
     const { views } = state;
-    const { fitting, rejection } = fittingNodes(pod, views, plugins, nominations.competingWith(pod));
+    const { feasibleNodes, rejection } = findFeasibleNodes(pod, views, plugins, nominations.competingWith(pod));
     if (rejection) {
-      queue.markUnschedulable(key, rejection.by);
+      queue.markUnschedulable(key, rejection.rejectedBy);
       void handleUnschedulable(pod, rejection);
     } else {
       const nominatedNode = nominations.nodeOf(pod);
       const best =
-        fitting.find(({ node }) => node.metadata.name === nominatedNode) ?? bestNode(pod, fitting, views, labelsOf);
+        feasibleNodes.find(({ node }) => node.metadata.name === nominatedNode) ??
+        bestNode(pod, feasibleNodes, views, labelsOf);
       if (best) void assumeAndBind(pod, best.node.metadata.name);
     }
     if (attemptCount % podsPerYield === 0) await sleep(clock, 0, signal);
@@ -212,7 +213,7 @@ export async function runScheduler(context: ControlContext, signal: AbortSignal)
 
 function mayHelp(plugin: SchedulerPlugin, pod: ObservedPod, change: ClusterChange): boolean {
   if (plugin.mayHelp) return plugin.mayHelp(pod, change);
-  return change.what === "node" || change.now === undefined;
+  return change.what === "node" || change.after === undefined;
 }
 
 /** The fields of a pending pod that affect where it can be scheduled. */

@@ -5,7 +5,7 @@ import { controllerOf } from "../ownership.ts";
 import type { ObservedPod } from "../pod_state.ts";
 import type { NodeView } from "./node_view.ts";
 import { affinityScores, type NamespaceLabels } from "./pod_affinity.ts";
-import { podLoad } from "./requests.ts";
+import { podScoringRequests } from "./requests.ts";
 import { spreadSkew } from "./topology_spread.ts";
 
 /**
@@ -46,10 +46,12 @@ export function bestNode(
  * Scores 0 to 200 by the CPU and memory that would remain free, and by how balanced the two are (Kubernetes'
  * LeastAllocated and BalancedAllocation).
  */
-function resourceScore(pod: ObservedPod, { allocatable, load }: NodeView): number {
+function resourceScore(pod: ObservedPod, { allocatable, scoringRequests }: NodeView): number {
   const usedFraction = (name: string) => {
     const capacity = allocatable.get(name) ?? 0;
-    return capacity === 0 ? 1 : Math.min(1, ((load.get(name) ?? 0) + (podLoad(pod).get(name) ?? 0)) / capacity);
+    return capacity === 0
+      ? 1
+      : Math.min(1, ((scoringRequests.get(name) ?? 0) + (podScoringRequests(pod).get(name) ?? 0)) / capacity);
   };
   const [cpu, memory] = [usedFraction("cpu"), usedFraction("memory")];
   return (2 - cpu - memory) * 50 + (1 - Math.abs(cpu - memory) / 2) * 100;

@@ -20,7 +20,7 @@ export class StorageCapacity {
   }
 
   /** Whether the driver has the capacity for the claim on this node. True if the driver does not report capacity. */
-  suffices(claim: Claim, { metadata, provisioner }: DeepReadonly<StorageClass>, { node }: NodeView): boolean {
+  hasCapacityFor(claim: Claim, { metadata, provisioner }: DeepReadonly<StorageClass>, { node }: NodeView): boolean {
     if (this.#informers.of(csiDriverKind).byKey(provisioner)?.spec.storageCapacity !== true) return true;
     return this.#informers
       .of(csiStorageCapacityKind)

@@ -45,7 +45,7 @@ export const topologySpread: SchedulerPlugin = {
     const isCountedPod = (other: ObservedPod | undefined, constraint: Constraint) =>
       other !== undefined && isCounted(constraint, pod, other);
     return constraints.some(
-      (constraint) => isCountedPod(change.before, constraint) !== isCountedPod(change.now, constraint),
+      (constraint) => isCountedPod(change.before, constraint) !== isCountedPod(change.after, constraint),
     );
   },
 };
@@ -75,8 +75,11 @@ export function domainOf({ node }: Pick<NodeView, "node">, topologyKey: string):
 }
 
 /** Whether the node was added, was removed, or moved to another domain. */
-export function changesDomain({ before, now }: Extract<ClusterChange, { what: "node" }>, topologyKey: string): boolean {
-  return before?.metadata.labels?.[topologyKey] !== now?.metadata.labels?.[topologyKey];
+export function changesDomain(
+  { before, after }: Extract<ClusterChange, { what: "node" }>,
+  topologyKey: string,
+): boolean {
+  return before?.metadata.labels?.[topologyKey] !== after?.metadata.labels?.[topologyKey];
 }
 
 /** Counts the matching pods in each domain that is eligible for the pod. */
@@ -95,7 +98,7 @@ function countDomains(
     if (nodeAffinityPolicy === "Honor" && !matchesNodeSelection(pod.spec, view.node)) continue;
     if (nodeTaintsPolicy === "Honor" && !toleratesTaints(pod, view.node)) continue;
     let count = counts.get(domain) ?? 0;
-    for (const [key, others] of view.equivalent) {
+    for (const [key, others] of view.equivalentPods) {
       let isMatch = isMatchByKey.get(key);
       if (isMatch === undefined) {
         isMatch = isCounted(constraint, pod, others.sample);

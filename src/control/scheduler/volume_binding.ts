@@ -50,7 +50,7 @@ export function volumeBinding(host: PluginHost): SchedulerPlugin {
    */
   const reservedVolumes = new Map<string, string>();
   /** The pod that was last passed to `prepare`, with a function that returns its plan for a node. Used by `reserve`. */
-  let preparedPod: { readonly uid: string; readonly on: (nodeName: string) => Plan | undefined } | undefined;
+  let preparedPod: { readonly uid: string; readonly planForNode: (nodeName: string) => Plan | undefined } | undefined;
 
   const usesClaims = (pod: ObservedPod) => claimsOf(pod).length > 0;
   const claimChanged = ({ metadata }: Claim) =>
@@ -70,7 +70,7 @@ export function volumeBinding(host: PluginHost): SchedulerPlugin {
       if (volume.status.phase === old.status.phase && recordOf(volume) === recordOf(old)) return;
       // Skip the back-off when a replicated volume becomes usable again. The pod was rejected at each step of the
       // failover, so its back-off has grown and would prolong the outage.
-      host.retry(usesClaims, { atOnce: isReplicaUsable(volume) && !isReplicaUsable(old) });
+      host.retry(usesClaims, { skipBackoff: isReplicaUsable(volume) && !isReplicaUsable(old) });
     },
   });
   classes.on({ add: () => host.retry(usesClaims), update: () => host.retry(usesClaims) });
@@ -87,7 +87,10 @@ export function volumeBinding(host: PluginHost): SchedulerPlugin {
       const selectedNode = claim.metadata.annotations?.[volumeAnnotations.selectedNode];
       const volume =
         selectedNode === undefined
-          ? bestVolume(claim, volumes.list(), { taken, isAccessible: (each) => isAccessibleFrom(each, view.node) })
+          ? bestVolume(claim, volumes.list(), {
+              reservedNames: taken,
+              isAccessible: (each) => isAccessibleFrom(each, view.node),
+            })
           : undefined;
       const storageClass = classes.get(undefined, classOf(claim));
       if (volume !== undefined) {
@@ -96,7 +99,7 @@ export function volumeBinding(host: PluginHost): SchedulerPlugin {
       } else if (selectedNode === view.node.metadata.name) provision.push(claim);
       else if (selectedNode !== undefined || storageClass === undefined || !canProvision(storageClass, view))
         return filterFailure("node(s) didn't find available persistent volumes to bind");
-      else if (!capacity.suffices(claim, storageClass, view))
+      else if (!capacity.hasCapacityFor(claim, storageClass, view))
         return filterFailure("node(s) did not have enough free storage");
       else provision.push(claim);
     }
@@ -125,7 +128,7 @@ export function volumeBinding(host: PluginHost): SchedulerPlugin {
     unbound.sort((a, b) => compareQuantities(requestOf(a), requestOf(b)));
     preparedPod = {
       uid: pod.metadata.uid,
-      on: (nodeName) => {
+      planForNode: (nodeName) => {
         const view = nodes.find(({ node }) => node.metadata.name === nodeName);
         const plan = view && planFor(unbound, view);
         return plan && "bind" in plan ? plan : undefined;
@@ -147,7 +150,7 @@ export function volumeBinding(host: PluginHost): SchedulerPlugin {
   };
 
   const reserve = (pod: ObservedPod, nodeName: string): Reservation | undefined => {
-    const plan = preparedPod?.uid === pod.metadata.uid ? preparedPod.on(nodeName) : undefined;
+    const plan = preparedPod?.uid === pod.metadata.uid ? preparedPod.planForNode(nodeName) : undefined;
     if (plan === undefined || plan.bind.length + plan.provision.length === 0) return undefined;
     const names = plan.bind.map(({ volume }) => volume.metadata.name);
     for (const name of names) reservedVolumes.set(name, pod.metadata.uid);

@@ -12,17 +12,21 @@ const unrestrictedAddresses = (...addresses: string[]) => new Map(addresses.map(
 const nodesNamed = (names: string, ...networks: string[]) =>
   [...names].map((name) => ({ name, networks: networks.length === 0 ? undefined : networks }));
 const plan = (view: Partial<AddressLeasesView>) =>
-  planAddressLeases({ addresses: new Map(), nodes: nodesNamed("abc"), present: [], ...view }).map(
+  planAddressLeases({ addresses: new Map(), nodes: nodesNamed("abc"), currentLeases: [], ...view }).map(
     ({ address, holder, standby }) => `${address} ${holder} ${standby ?? "-"}`,
   );
 
 test("addresses are spread over the nodes, and stay with their current holder", () => {
   expect(plan({ addresses: unrestrictedAddresses("1", "2", "3") })).toEqual(["1 a b", "2 b c", "3 c a"]);
   const present = [{ address: "1", holder: "c", standby: "a" }];
-  expect(plan({ addresses: unrestrictedAddresses("1"), present })).toEqual(["1 c a"]);
-  expect(plan({ addresses: unrestrictedAddresses("1"), present, nodes: nodesNamed("ab") })).toEqual(["1 a b"]);
-  expect(plan({ addresses: unrestrictedAddresses("1"), present, nodes: nodesNamed("b") })).toEqual(["1 b -"]);
-  expect(plan({ addresses: unrestrictedAddresses("1"), present, nodes: [] })).toEqual([]);
+  expect(plan({ addresses: unrestrictedAddresses("1"), currentLeases: present })).toEqual(["1 c a"]);
+  expect(plan({ addresses: unrestrictedAddresses("1"), currentLeases: present, nodes: nodesNamed("ab") })).toEqual([
+    "1 a b",
+  ]);
+  expect(plan({ addresses: unrestrictedAddresses("1"), currentLeases: present, nodes: nodesNamed("b") })).toEqual([
+    "1 b -",
+  ]);
+  expect(plan({ addresses: unrestrictedAddresses("1"), currentLeases: present, nodes: [] })).toEqual([]);
 });
 
 test("an address is assigned to a node on its network, if there is one", () => {
@@ -37,7 +41,8 @@ test("an address is assigned to a node on its network, if there is one", () => {
 
 test("with externalTrafficPolicy Local, an address is assigned to a node with a pod", () => {
   const present = [{ address: "1", holder: "a", standby: "b" }];
-  const planWithPodsOn = (...nodes: string[]) => plan({ addresses: new Map([["1", new Set(nodes)]]), present });
+  const planWithPodsOn = (...nodes: string[]) =>
+    plan({ addresses: new Map([["1", new Set(nodes)]]), currentLeases: present });
   expect([planWithPodsOn("b", "c"), planWithPodsOn("c"), planWithPodsOn()]).toEqual([["1 b c"], ["1 c -"], ["1 a b"]]);
 });
 

@@ -27,7 +27,7 @@ export interface AddressLeasesView {
   /** The live nodes, sorted by name. `networks` is undefined until a node has reported its networks. */
   readonly nodes: readonly { readonly name: string; readonly networks: readonly string[] | undefined }[];
   /** The current assignments, as read from the existing Leases. */
-  readonly present: readonly AddressLease[];
+  readonly currentLeases: readonly AddressLease[];
 }
 
 /**
@@ -36,8 +36,8 @@ export interface AddressLeasesView {
  * returned. If an address's Services have no pods on any node, the address is still announced, so that connections are
  * refused instead of timing out.
  */
-export function planAddressLeases({ addresses, nodes, present }: AddressLeasesView): AddressLease[] {
-  const before = new Map(present.map((assignment) => [assignment.address, assignment]));
+export function planAddressLeases({ addresses, nodes, currentLeases }: AddressLeasesView): AddressLease[] {
+  const before = new Map(currentLeases.map((assignment) => [assignment.address, assignment]));
   const load = new Map<string, number>();
   const assignments: AddressLease[] = [];
   for (const address of [...addresses.keys()].sort()) {
@@ -133,7 +133,7 @@ export async function runAddressLeases(
       nodes: liveNodes
         .map((node) => ({ name: node.metadata.name, networks: hostReportOf(node)?.networks }))
         .sort((a, b) => (a.name < b.name ? -1 : 1)),
-      present: existingLeases.flatMap((lease) => addressLeaseOf(lease) ?? []),
+      currentLeases: existingLeases.flatMap((lease) => addressLeaseOf(lease) ?? []),
     });
     for (const assignment of assignments) {
       const lease = existingLeases.find(({ metadata }) => metadata.labels?.[addressLabel] === assignment.address);

@@ -55,7 +55,7 @@ export function runEndpointSliceController(context: ControlContext, signal: Abor
       return;
     }
     if (!hasManagedEndpoints(service) || service.metadata.deletionTimestamp !== undefined) return;
-    if (!expectations.isSettled(key)) return { requeueAfterMs: 1000 };
+    if (!expectations.isSatisfied(key)) return { requeueAfterMs: 1000 };
     const existing = slices
       .byIndex(byService, key)
       .filter(({ metadata }) => !expectations.isBeingDeleted(metadata.uid));
@@ -83,13 +83,13 @@ export async function writeSlices(
   plan: EndpointSlicePlan,
 ): Promise<void> {
   for (const slice of plan.update) await client.update(endpointSliceKind, slice);
-  for (const slice of plan.create) expectations.created(key, await client.create(endpointSliceKind, slice));
+  for (const slice of plan.create) expectations.expectCreation(key, await client.create(endpointSliceKind, slice));
   for (const { metadata } of plan.remove) {
-    expectations.deleting(metadata.uid);
+    expectations.expectDeletion(metadata.uid);
     try {
       await client.delete(endpointSliceKind, metadata, { preconditions: { uid: metadata.uid } });
     } catch (error) {
-      expectations.deletionFailed(metadata.uid);
+      expectations.cancelDeletion(metadata.uid);
       if (!isNotFound(error)) throw error;
     }
   }

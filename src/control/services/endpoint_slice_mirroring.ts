@@ -65,7 +65,7 @@ export function runEndpointSliceMirroring(context: ControlContext, signal: Abort
       expectations.forget(key);
       return;
     }
-    if (!expectations.isSettled(key)) return { requeueAfterMs: 1000 };
+    if (!expectations.isSatisfied(key)) return { requeueAfterMs: 1000 };
     await writeSlices(client, expectations, key, planMirror(isMirrored ? source : undefined, existing));
     return undefined;
   };

@@ -58,17 +58,17 @@ function conflictMessage({ conflicts }: ServicePlan): string | undefined {
 
 /** The desired status of the Service, or undefined if the status is up to date. */
 function desiredStatus(plan: ServicePlan, nowMs: number): ServiceStatus | undefined {
-  const { service, addresses, problem, held } = plan;
+  const { service, addresses, problem, heldPorts } = plan;
   const { status, metadata } = service;
   const conflict = conflictMessage(plan);
   // The PortsHeld condition records the ports that nodes may forward to the Service. A load balancer with addresses
   // gets the condition even if it holds no ports. The empty list tells nodes to forward none of its ports.
-  const needsPortsHeldCondition = held.size > 0 || addresses.length > 0 || isApiService(service);
+  const needsPortsHeldCondition = heldPorts.size > 0 || addresses.length > 0 || isApiService(service);
   const desired = [
     ...(problem ? [{ type: addressAssignedCondition, status: "False", ...problem }] : []),
     ...(conflict ? [{ type: portConflictCondition, status: "False", reason: "PortTaken", message: conflict }] : []),
     ...(needsPortsHeldCondition
-      ? [{ type: heldPortsCondition, status: "True", reason: "Held", message: formatHeldPorts(held) }]
+      ? [{ type: heldPortsCondition, status: "True", reason: "Held", message: formatHeldPorts(heldPorts) }]
       : []),
   ];
   const current = (status.conditions ?? []).filter(({ type }) => managedConditionTypes.includes(type));
@@ -152,6 +152,6 @@ export function runLoadBalancerController(context: LoadBalancerContext, signal: 
     return plans.some(({ service }) => service.spec.externalIPs?.length) ? { requeueAfterMs: peerCheckMs } : undefined;
   };
 
-  const prerequisites = [...synced, pods.synced, namespaces.synced, ...(httpPorts ? [httpPorts.known] : [])];
+  const prerequisites = [...synced, pods.synced, namespaces.synced, ...(httpPorts ? [httpPorts.initialized] : [])];
   return runController({ ...context, name: "load-balancer", queue, synced: prerequisites, reconcile }, signal);
 }

@@ -60,7 +60,7 @@ export function planAddresses(
   view: LoadBalancerView,
   owners = new PortOwners({
     ...view,
-    usesNodes: (service) => view.pool === undefined && isManagedLoadBalancer(service),
+    usesNodeAddresses: (service) => view.pool === undefined && isManagedLoadBalancer(service),
   }),
 ): AddressResult[] {
   const managedServices = view.services.filter(
@@ -130,7 +130,7 @@ function planNodeAddresses(
     });
     const addresses = [...new Set(availableNodes.flatMap((node) => nodeAddress(node) ?? []))].sort();
     if (addresses.length > 0) {
-      for (const port of ports) owners.hold(service, undefined, port);
+      for (const port of ports) owners.grantIfFree(service, undefined, port);
       return { service, addresses };
     }
     if (conflicts.length > 0)
@@ -236,7 +236,7 @@ function planPool(
       if (currentAddress !== undefined) return keepCurrentAddress();
       const isFree = (address: string) => whyUnavailable(service, address) === undefined;
       const sharedAddress = sharingKeyOf(service) && [...servicesByAddress.keys()].find(isFree);
-      const freeAddress = sharedAddress || pool.find(isFree);
+      const freeAddress = sharedAddress || pool.firstFree(isFree);
       if (freeAddress === undefined)
         return keepCurrentAddress({ reason: "PoolExhausted", message: `every address of the pool ${pool} is taken` });
       assign(service, freeAddress);

@@ -20,9 +20,9 @@ test("addresses are assigned in order, skipping those that end in 0 or 255", () 
   const pool = poolOf("192.0.2.254-192.0.3.2");
   const assigned: string[] = [];
   for (
-    let found = pool.find(() => true);
+    let found = pool.firstFree(() => true);
     found !== undefined;
-    found = pool.find((candidate) => !assigned.includes(candidate))
+    found = pool.firstFree((candidate) => !assigned.includes(candidate))
   )
     assigned.push(found);
   expect(assigned).toEqual(["192.0.2.254", "192.0.3.1", "192.0.3.2"]);

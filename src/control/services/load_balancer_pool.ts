@@ -59,7 +59,7 @@ export class AddressPool {
    * The first free address. Addresses that end in .0 or .255 are skipped, because they are usually network or broadcast
    * addresses. A Service can still request one explicitly.
    */
-  find(isFree: (address: string) => boolean): string | undefined {
+  firstFree(isFree: (address: string) => boolean): string | undefined {
     for (const { first, last } of this.#ranges)
       for (let value = first; value <= last; value++) {
         const lastOctet = value & 255n;

@@ -14,7 +14,7 @@ export interface PortView {
   /** The TCP ports on which the servers listen. */
   readonly serverPorts: readonly number[];
   /** Whether the Service's load balancer uses the addresses of the nodes. */
-  usesNodes(service: ObservedService): boolean;
+  usesNodeAddresses(service: ObservedService): boolean;
 }
 
 interface PortHolding {
@@ -67,11 +67,12 @@ export class PortOwners {
   readonly #nodeAddresses: ReadonlySet<string | undefined>;
   readonly #serverPorts: ReadonlySet<string>;
 
-  constructor({ services, nodes, serverPorts, usesNodes }: PortView) {
+  constructor({ services, nodes, serverPorts, usesNodeAddresses }: PortView) {
     this.#nodeAddresses = new Set(nodes.flatMap(({ status }) => status.addresses?.map(({ address }) => address) ?? []));
     this.#serverPorts = new Set(serverPorts.map((port) => portName({ port })));
     const oldestFirst = services.filter((service) => !isApiService(service)).sort(olderFirst);
-    const balancerAddresses = (service: ObservedService) => (usesNodes(service) ? [undefined] : addressesOf(service));
+    const balancerAddresses = (service: ObservedService) =>
+      usesNodeAddresses(service) ? [undefined] : addressesOf(service);
     for (const service of oldestFirst) {
       const recordedPorts = heldPortsOf(service);
       if (recordedPorts === undefined) continue;
@@ -79,7 +80,7 @@ export class PortOwners {
       const ports = new Set(portsOf(service));
       for (const entry of recordedPorts) {
         const [, address, port = ""] = /^(?:(.*):)?(.*)$/.exec(entry) ?? [];
-        if (addresses.has(address) && ports.has(port)) this.hold(service, address, port);
+        if (addresses.has(address) && ports.has(port)) this.grantIfFree(service, address, port);
       }
     }
     for (const service of oldestFirst)
@@ -89,7 +90,7 @@ export class PortOwners {
     for (const service of oldestFirst)
       if (heldPortsOf(service) === undefined && addressesOf(service).length > 0)
         for (const address of balancerAddresses(service))
-          for (const port of portsOf(service)) this.hold(service, address, port);
+          for (const port of portsOf(service)) this.grantIfFree(service, address, port);
   }
 
   isNodeAddress(address: string | undefined): boolean {
@@ -118,7 +119,7 @@ export class PortOwners {
   }
 
   /** Records that the Service holds the port. Does nothing if the port has another holder. */
-  hold(service: ObservedService, address: string | undefined, port: string): void {
+  grantIfFree(service: ObservedService, address: string | undefined, port: string): void {
     if (this.holds(service, address, port) || this.holderOf(service, address, port) !== undefined) return;
     this.#add(port, { service, address });
     this.#held.set(service, (this.#held.get(service) ?? new Set<string>()).add(frontendName(address, port)));

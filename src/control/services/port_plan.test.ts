@@ -71,13 +71,13 @@ class Cluster {
     const base = { nodes, hostPods: [], serverPorts: [6443], httpPorts: [80], assignsAddresses: true };
     const services = [...this.#services.values()];
     const plans = planPorts({ ...base, nodesWithEndpoints: () => new Set(), services, ...this.view });
-    const results = plans.map(({ service, addresses, held, problem, conflicts }) => {
+    const results = plans.map(({ service, addresses, heldPorts, problem, conflicts }) => {
       const { namespace = "" } = service.metadata;
       const record = { type: heldPortsCondition, status: "True", reason: "Held", lastTransitionTime: "" };
-      const conditions = [{ ...record, message: formatHeldPorts(held) }];
+      const conditions = [{ ...record, message: formatHeldPorts(heldPorts) }];
       const loadBalancer = { ingress: addresses.map((ip) => ({ ip })) };
       this.#services.set(namespace, { ...service, status: { conditions, loadBalancer } });
-      return [namespace, { addresses, held: [...held], rejection: problem?.message ?? conflicts[0] }] as const;
+      return [namespace, { addresses, held: [...heldPorts], rejection: problem?.message ?? conflicts[0] }] as const;
     });
     return Object.fromEntries(results);
   }

@@ -39,7 +39,7 @@ export interface PortPlanView extends LoadBalancerView {
 
 export interface ServicePlan extends AddressResult {
   /** The entries of the Service's PortsHeld condition. */
-  readonly held: ReadonlySet<string>;
+  readonly heldPorts: ReadonlySet<string>;
   /** Why a node port or a port of an external IP is not forwarded. */
   readonly conflicts: readonly string[];
 }
@@ -56,19 +56,19 @@ const isExposed = ({ spec: { type, externalIPs }, status }: ObservedService) =>
  */
 export function planPorts(view: PortPlanView): ServicePlan[] {
   const { pool, assignsAddresses, serverPorts } = view;
-  const usesNodes = (service: ObservedService) =>
+  const usesNodeAddresses = (service: ObservedService) =>
     assignsAddresses && pool === undefined && isManagedLoadBalancer(service);
   const services = view.services.filter((service) => isExposed(service) && !isApiService(service)).sort(olderFirst);
-  const owners = new PortOwners({ ...view, services, usesNodes });
+  const owners = new PortOwners({ ...view, services, usesNodeAddresses });
   const results = new Map((assignsAddresses ? planAddresses(view, owners) : []).map((entry) => [entry.service, entry]));
   const resultOf = (service: ObservedService) => results.get(service) ?? { service, addresses: addressesOf(service) };
   for (const service of services) {
-    if (usesNodes(service) || service.spec.type !== "LoadBalancer") continue;
+    if (usesNodeAddresses(service) || service.spec.type !== "LoadBalancer") continue;
     const { addresses } = resultOf(service);
     for (const port of portsOf(service)) {
       for (const address of addressesOf(service))
         if (!addresses.includes(address)) owners.release(service, address, port);
-      for (const address of addresses) owners.hold(service, address, port);
+      for (const address of addresses) owners.grantIfFree(service, address, port);
     }
   }
   const kubernetesService = view.services.find(isApiService);
@@ -82,12 +82,12 @@ export function planPorts(view: PortPlanView): ServicePlan[] {
       return holder === undefined ? [] : `node port ${port} is taken by ${holder}`;
     });
     const conflicts = [...nodePortConflicts, ...externalIps.grant(service)];
-    return { ...resultOf(service), held: owners.heldBy(service), conflicts };
+    return { ...resultOf(service), heldPorts: owners.heldBy(service), conflicts };
   });
   if (kubernetesService === undefined) return plans;
   const held = new Set([...serverPorts.map((port) => portName({ port })), ...httpEntries]);
   if (pool !== undefined) held.add(addressPoolEntry);
-  return [...plans, { ...resultOf(kubernetesService), held, conflicts: [] }];
+  return [...plans, { ...resultOf(kubernetesService), heldPorts: held, conflicts: [] }];
 }
 
 /**
@@ -140,7 +140,7 @@ class ExternalIps {
     return addresses.flatMap((address) =>
       ports.flatMap((port) => {
         const holder = this.#reservation(service, address, port) ?? this.#describeHolder(service, address, port);
-        if (holder === undefined) this.#owners.hold(service, address, port);
+        if (holder === undefined) this.#owners.grantIfFree(service, address, port);
         else this.#owners.release(service, address, port);
         return holder === undefined ? [] : `port ${port} of the external IP ${address} is taken by ${holder}`;
       }),

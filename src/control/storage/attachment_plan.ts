@@ -28,13 +28,16 @@ export interface AttachmentsOfNode {
   /** Returns the volume's attachments to other nodes. */
   attachmentsOnOtherNodes(volume: string): readonly Attachment[];
   /** Milliseconds since the attachment was last needed. */
-  unwantedForMs(attachment: Attachment): number;
+  unusedForMs(attachment: Attachment): number;
 }
 
 export interface AttachmentPlan {
   readonly attach: readonly DesiredVolume[];
   /** Volumes that are needed here, but are exclusively attached to another node. */
-  readonly taken: readonly { readonly wanted: DesiredVolume; readonly by: readonly Attachment[] }[];
+  readonly attachedElsewhere: readonly {
+    readonly wanted: DesiredVolume;
+    readonly attachments: readonly Attachment[];
+  }[];
   readonly detach: readonly Attachment[];
   /** The new `status.volumesAttached` of the Node. It must be written before anything is detached. */
   readonly attached: readonly string[];
@@ -59,7 +62,7 @@ export function planAttachments(observed: AttachmentsOfNode): AttachmentPlan {
     inUse.add(attachmentOf(name, nodeName) ?? "");
   }
   const attach: DesiredVolume[] = [];
-  const attachedElsewhere: AttachmentPlan["taken"][number][] = [];
+  const attachedElsewhere: AttachmentPlan["attachedElsewhere"][number][] = [];
   for (const desiredVolume of wanted) {
     const name = attachmentName(desiredVolume.driver, desiredVolume.handle, nodeName);
     wantedNames.add(name);
@@ -69,7 +72,7 @@ export function planAttachments(observed: AttachmentsOfNode): AttachmentPlan {
       ? observed.attachmentsOnOtherNodes(desiredVolume.volume.metadata.name)
       : [];
     if (otherAttachments.length === 0) attach.push(desiredVolume);
-    else attachedElsewhere.push({ wanted: desiredVolume, by: otherAttachments });
+    else attachedElsewhere.push({ wanted: desiredVolume, attachments: otherAttachments });
   }
 
   const isOutOfService = node?.spec.taints?.some(({ key }) => key === outOfServiceTaint) ?? false;
@@ -85,7 +88,7 @@ export function planAttachments(observed: AttachmentsOfNode): AttachmentPlan {
       const mayBeUsed = node === undefined || inUse.has(attachment.metadata.name);
       const untilForceDetachMs = isHealthy
         ? Number.POSITIVE_INFINITY
-        : forceDetachAfterMs - observed.unwantedForMs(attachment);
+        : forceDetachAfterMs - observed.unusedForMs(attachment);
       if (!mayBeUsed || isOutOfService || untilForceDetachMs <= 0) {
         detach.push(attachment);
         continue;
@@ -95,7 +98,7 @@ export function planAttachments(observed: AttachmentsOfNode): AttachmentPlan {
     }
     if (attachment.status.attached && name !== undefined) attached.push(name);
   }
-  return { attach, taken: attachedElsewhere, detach, attached: attached.sort(), requeueAfterMs };
+  return { attach, attachedElsewhere, detach, attached: attached.sort(), requeueAfterMs };
 }
 
 /** Whether the volume can be attached to only one node at a time. */

@@ -47,7 +47,7 @@ export function runAttachments(context: ControlContext, signal: AbortSignal): Pr
   /** The keys are node names. */
   const queue = new WorkQueue(clock);
   /** The monotonic time at which each attachment stopped being needed, keyed by attachment name. */
-  const unwantedSince = new Map<string, number>();
+  const unusedSince = new Map<string, number>();
   pods.addIndex(byNode, ({ spec }) => (spec.nodeName ? [spec.nodeName] : []));
   pods.addIndex(byClaim, claimKeysOf);
   attachments.addIndex(byNode, ({ spec }) => [spec.nodeName]);
@@ -102,10 +102,10 @@ export function runAttachments(context: ControlContext, signal: AbortSignal): Pr
     return [...desiredByName.values()];
   };
 
-  const unwantedForMs = ({ metadata: { name } }: Attachment) => {
+  const unusedForMs = ({ metadata: { name } }: Attachment) => {
     const now = clock.monotonicMs();
-    const since = unwantedSince.get(name) ?? now;
-    unwantedSince.set(name, since);
+    const since = unusedSince.get(name) ?? now;
+    unusedSince.set(name, since);
     return now - since;
   };
 
@@ -126,7 +126,7 @@ export function runAttachments(context: ControlContext, signal: AbortSignal): Pr
       return undefined;
     const attachmentsOnOtherNodes = (volume: string) =>
       attachments.byIndex(byVolume, volume).filter(({ spec }) => spec.nodeName !== nodeName);
-    for (const { driver, handle } of wanted) unwantedSince.delete(attachmentName(driver, handle, nodeName));
+    for (const { driver, handle } of wanted) unusedSince.delete(attachmentName(driver, handle, nodeName));
     const planFor = (nodeVersion: typeof node) =>
       planAttachments({
         nodeName,
@@ -134,7 +134,7 @@ export function runAttachments(context: ControlContext, signal: AbortSignal): Pr
         wanted,
         attachments: managedAttachments,
         attachmentsOnOtherNodes,
-        unwantedForMs,
+        unusedForMs,
       });
     let node = nodes.byKey(nodeName);
     let plan = planFor(node);
@@ -152,7 +152,7 @@ export function runAttachments(context: ControlContext, signal: AbortSignal): Pr
     }
     for (const attachment of plan.detach) {
       await client.delete(volumeAttachmentKind, { name: attachment.metadata.name }).catch(ignoreNotFound);
-      unwantedSince.delete(attachment.metadata.name);
+      unusedSince.delete(attachment.metadata.name);
     }
     for (const { driver, handle, volume } of plan.attach)
       await client
@@ -165,8 +165,8 @@ export function runAttachments(context: ControlContext, signal: AbortSignal): Pr
         });
 
     let requeueAfterMs = plan.requeueAfterMs;
-    for (const { wanted: desired, by } of plan.taken)
-      report(desired, "Warning", "FailedAttachVolume", multiAttachMessage(desired, by));
+    for (const { wanted: desired, attachments } of plan.attachedElsewhere)
+      report(desired, "Warning", "FailedAttachVolume", multiAttachMessage(desired, attachments));
     for (const desired of wanted) {
       const subject = `for volume "${desired.volume.metadata.name}"`;
       const name = attachedVolumeName(desired.driver, desired.handle);

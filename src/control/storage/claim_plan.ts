@@ -26,10 +26,10 @@ export type ClaimPlan =
   | { readonly action: "bind"; readonly volume: StoredVolume }
   | { readonly action: "setClass"; readonly className: string }
   /** Annotate the claim with its class's provisioner, which then creates a volume. */
-  | { readonly action: "provision"; readonly provisioner: string; readonly notice: ClaimEvent }
-  | { readonly action: "wait"; readonly notice: ClaimEvent | undefined }
+  | { readonly action: "provision"; readonly provisioner: string; readonly event: ClaimEvent }
+  | { readonly action: "wait"; readonly event: ClaimEvent | undefined }
   /** Set the claim's phase to Lost. */
-  | { readonly action: "lose"; readonly notice: ClaimEvent };
+  | { readonly action: "lose"; readonly event: ClaimEvent };
 
 export interface ClaimContext {
   readonly volumes: readonly StoredVolume[];
@@ -49,7 +49,7 @@ export function planClaim(claim: Claim, context: ClaimContext): ClaimPlan {
 function planBound(claim: Claim, volumes: readonly StoredVolume[]): ClaimPlan {
   const lose = (reason: string, message: string): ClaimPlan => ({
     action: "lose",
-    notice: warningEvent(reason, message),
+    event: warningEvent(reason, message),
   });
   const { volumeName } = claim.spec;
   if (!volumeName)
@@ -65,22 +65,22 @@ function planBound(claim: Claim, volumes: readonly StoredVolume[]): ClaimPlan {
 /** Plans a claim whose `spec.volumeName` was set by the user. */
 function planPreBound(claim: Claim, volumes: readonly StoredVolume[]): ClaimPlan {
   const volume = volumes.find(({ metadata }) => metadata.name === claim.spec.volumeName);
-  if (volume === undefined) return { action: "wait", notice: undefined };
+  if (volume === undefined) return { action: "wait", event: undefined };
   const { name, deletionTimestamp } = volume.metadata;
   if (deletionTimestamp !== undefined)
-    return { action: "wait", notice: warningEvent("FailedBinding", `volume "${name}" is being deleted.`) };
+    return { action: "wait", event: warningEvent("FailedBinding", `volume "${name}" is being deleted.`) };
   if (volume.spec.claimRef !== undefined) {
     if (isReservedFor(volume, claim)) return { action: "bind", volume };
     return {
       action: "wait",
-      notice: warningEvent("FailedBinding", `volume "${name}" already bound to a different claim.`),
+      event: warningEvent("FailedBinding", `volume "${name}" already bound to a different claim.`),
     };
   }
   const mismatchReason = mismatch(volume, claim);
   if (mismatchReason === undefined) return { action: "bind", volume };
   return {
     action: "wait",
-    notice: warningEvent("VolumeMismatch", `Cannot bind to requested volume "${name}": ${mismatchReason}`),
+    event: warningEvent("VolumeMismatch", `Cannot bind to requested volume "${name}": ${mismatchReason}`),
   };
 }
 
@@ -95,19 +95,19 @@ function planUnbound(claim: Claim, { volumes, classes, waitingPods }: ClaimConte
     const fallback = claim.spec.storageClassName === undefined ? defaultClass(classes) : undefined;
     if (fallback !== undefined) return { action: "setClass", className: fallback.metadata.name };
     const message = "no persistent volumes available for this claim and no storage class is set";
-    return { action: "wait", notice: normalEvent("FailedBinding", message) };
+    return { action: "wait", event: normalEvent("FailedBinding", message) };
   }
   if (isDelayed && !hasAnnotation(claim, volumeAnnotations.selectedNode))
-    return { action: "wait", notice: waitingForPodEvent(waitingPods) };
+    return { action: "wait", event: waitingForPodEvent(waitingPods) };
   const fail = (message: string): ClaimPlan => ({
     action: "wait",
-    notice: warningEvent("ProvisioningFailed", message),
+    event: warningEvent("ProvisioningFailed", message),
   });
   if (storageClass === undefined) return fail(`storageclass.storage.k8s.io "${className}" not found`);
   const { provisioner } = storageClass;
   if (provisioner.startsWith("kubernetes.io/")) return fail(`no volume plugin matched name: ${provisioner}`);
   const message = `Waiting for a volume to be created either by the external provisioner '${provisioner}' or manually by the system administrator. If volume creation is delayed, please verify that the provisioner is running and correctly registered.`;
-  return { action: "provision", provisioner, notice: normalEvent("ExternalProvisioning", message) };
+  return { action: "provision", provisioner, event: normalEvent("ExternalProvisioning", message) };
 }
 
 function waitingForPodEvent(pods: readonly string[]): ClaimEvent {

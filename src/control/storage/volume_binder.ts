@@ -169,11 +169,11 @@ export function runVolumeBinder(context: ControlContext, signal: AbortSignal): P
           copy.metadata.annotations = { ...copy.metadata.annotations, ...provisionerAnnotations };
           await client.update(persistentVolumeClaimKind, copy);
         }
-        report(claim, plan.notice);
+        report(claim, plan.event);
         return { requeueAfterMs: eventRepeatMs };
       }
       case "wait":
-        report(claim, plan.notice);
+        report(claim, plan.event);
         await setClaimStatus(claim, "Pending");
         return { requeueAfterMs: eventRepeatMs };
       case "lose": {
@@ -186,7 +186,7 @@ export function runVolumeBinder(context: ControlContext, signal: AbortSignal): P
           await bind(claim, liveVolume);
           return undefined;
         }
-        report(claim, plan.notice);
+        report(claim, plan.event);
         await setClaimStatus(claim, "Lost");
         return undefined;
       }

@@ -17,10 +17,10 @@ const secrets = [
 
 function translate(annotations: AnnotationValues) {
   const ingress = ingressOf("web", { annotations: nginxAnnotations(annotations), paths: [{ to: "web" }] });
-  const { secure, findings } = ingressRoutes(clusterOf([ingress], { secrets }), 0);
+  const { httpsHosts, findings } = ingressRoutes(clusterOf([ingress], { secrets }), 0);
   return {
-    response: responseFor(secure, "x", "/"),
-    filters: routeFor(secure, "x", "/")?.filters ?? [],
+    response: responseFor(httpsHosts, "x", "/"),
+    filters: routeFor(httpsHosts, "x", "/")?.filters ?? [],
     events: findings.map(({ reason, message }) => `${reason}: ${message}`),
   };
 }

@@ -9,7 +9,7 @@ import { commaSeparated } from "./values.ts";
 
 export interface Classification {
   /** Whether ignoring the annotation could admit a request that it is meant to block. */
-  readonly restricts: boolean;
+  readonly restrictsAccess: boolean;
   /**
    * Whether a parser handles the annotation. If so, the other fields matter only when the parser skips the annotation,
    * for example because a related annotation is missing.
@@ -18,11 +18,11 @@ export interface Classification {
   /** An explanation, shown in parentheses after the annotation's name in events, and in the docs. */
   readonly note?: string;
   /** Values that match Wherry's own behaviour. They raise no event. */
-  readonly noop?: RegExp;
+  readonly noopValues?: RegExp;
   /** Returns why this value restricts access, or undefined if it is harmless. */
   readonly risk?: (value: string) => string | undefined;
   /** The name of an ingress-nginx annotation that must also be set for this annotation to restrict access. */
-  readonly needs?: string;
+  readonly requiredAnnotation?: string;
   /** "host": the annotation affects all Ingresses of the host. "paths": it changes which paths the Ingress matches. */
   readonly scope?: "host" | "paths";
   /** The name of the equivalent ingress-nginx annotation. Parsers see this annotation under that name. */
@@ -43,11 +43,11 @@ export interface CatalogSection {
   readonly rows: readonly CatalogRow[];
 }
 
-type Details = Omit<Classification, "restricts">;
+type Details = Omit<Classification, "restrictsAccess">;
 
 const row = (restricts: boolean, names: string, details: Details): CatalogRow => ({
   names: names.trim().split(/\s+/),
-  restricts,
+  restrictsAccess: restricts,
   ...details,
 });
 const harmless = (names: string, details: Details = {}) => row(false, names, details);
@@ -89,7 +89,7 @@ const notes = {
 } as const;
 
 const headerBufferSize = harmless("proxy-buffer-size", {
-  noop: /^([1-5]?\dk|6[0-4]k|\d{1,4})$/i,
+  noopValues: /^([1-5]?\dk|6[0-4]k|\d{1,4})$/i,
   note: "response headers can always be up to 64 KiB, and no larger",
 });
 
@@ -98,27 +98,29 @@ const ingressNginx: readonly CatalogRow[] = [
   implemented(restricts("allowlist-source-range whitelist-source-range denylist-source-range")),
   implemented(restricts("auth-type auth-url")),
   implemented(harmless("auth-secret auth-secret-type auth-realm satisfy")),
-  implemented(restricts("auth-method auth-proxy-set-headers auth-response-headers", { needs: "auth-url" })),
-  implemented(restricts("auth-snippet", { needs: "auth-url", note: "only proxy_set_header" })),
+  implemented(
+    restricts("auth-method auth-proxy-set-headers auth-response-headers", { requiredAnnotation: "auth-url" }),
+  ),
+  implemented(restricts("auth-snippet", { requiredAnnotation: "auth-url", note: "only proxy_set_header" })),
   implemented(harmless("auth-signin auth-signin-redirect-param auth-request-redirect auth-always-set-cookie")),
   implemented(harmless("auth-cache-key auth-cache-duration")),
   harmless("auth-keepalive auth-keepalive-requests auth-keepalive-share-vars auth-keepalive-timeout", {
-    noop: anyValue,
+    noopValues: anyValue,
     note: "Wherry reuses its connections anyway",
   }),
-  restricts("enable-global-auth", { noop: offValue, note: "there is no global authentication; set auth-url" }),
+  restricts("enable-global-auth", { noopValues: offValue, note: "there is no global authentication; set auth-url" }),
   implemented(restricts("auth-tls-secret")),
-  implemented(restricts("auth-tls-verify-client", { noop: offValue })),
-  implemented(restricts("auth-tls-verify-depth auth-tls-match-cn", { needs: "auth-tls-secret" })),
+  implemented(restricts("auth-tls-verify-client", { noopValues: offValue })),
+  implemented(restricts("auth-tls-verify-depth auth-tls-match-cn", { requiredAnnotation: "auth-tls-secret" })),
   implemented(harmless("auth-tls-error-page auth-tls-pass-certificate-to-upstream")),
-  implemented(restricts("limit-rps limit-rpm limit-connections", { noop: /^0$/ })),
+  implemented(restricts("limit-rps limit-rpm limit-connections", { noopValues: /^0$/ })),
   implemented(harmless("limit-burst-multiplier limit-allowlist limit-whitelist")),
-  harmless("limit-rate limit-rate-after", { noop: /^0$/, note: "bandwidth is not limited" }),
-  restricts("global-rate-limit", { noop: /^0$/, note: "use limit-rps or limit-rpm" }),
+  harmless("limit-rate limit-rate-after", { noopValues: /^0$/, note: "bandwidth is not limited" }),
+  restricts("global-rate-limit", { noopValues: /^0$/, note: "use limit-rps or limit-rpm" }),
   harmless("global-rate-limit-window global-rate-limit-key global-rate-limit-ignored-cidrs", { note: notes.option }),
-  restricts("enable-modsecurity enable-owasp-core-rules", { noop: offValue, note: notes.waf }),
-  restricts("modsecurity-snippet", { noop: /^SecRuleEngine\s+Off$/i, note: notes.waf }),
-  restricts("lua-resty-waf", { noop: /^inactive$/, note: notes.waf }),
+  restricts("enable-modsecurity enable-owasp-core-rules", { noopValues: offValue, note: notes.waf }),
+  restricts("modsecurity-snippet", { noopValues: /^SecRuleEngine\s+Off$/i, note: notes.waf }),
+  restricts("lua-resty-waf", { noopValues: /^inactive$/, note: notes.waf }),
   harmless(
     `modsecurity-transaction-id lua-resty-waf-allow-unknown-content-types lua-resty-waf-debug lua-resty-waf-extra-rules
     lua-resty-waf-ignore-rulesets lua-resty-waf-process-multipart-body lua-resty-waf-score-threshold`,
@@ -130,8 +132,8 @@ const ingressNginx: readonly CatalogRow[] = [
   // Routing
   implemented(harmless("app-root rewrite-target use-regex ssl-redirect force-ssl-redirect")),
   implemented(harmless("permanent-redirect permanent-redirect-code temporal-redirect temporal-redirect-code")),
-  implemented(harmless("from-to-www-redirect preserve-trailing-slash relative-redirects", { noop: offValue })),
-  harmless("use-port-in-redirects", { noop: offValue, note: "redirects to HTTPS use port 443" }),
+  implemented(harmless("from-to-www-redirect preserve-trailing-slash relative-redirects", { noopValues: offValue })),
+  harmless("use-port-in-redirects", { noopValues: offValue, note: "redirects to HTTPS use port 443" }),
   harmless("server-alias", { note: "add a rule for each host" }),
   harmless("default-backend", { note: "a Service without endpoints returns 503" }),
   implemented(harmless("canary canary-weight canary-weight-total canary-by-cookie")),
@@ -140,28 +142,28 @@ const ingressNginx: readonly CatalogRow[] = [
   implemented(harmless("cors-expose-headers cors-max-age")),
   harmless("custom-headers", { note: notes.headers }),
   harmless("custom-http-errors", { note: notes.errors }),
-  harmless("disable-proxy-intercept-errors", { noop: anyValue, note: notes.errors }),
+  harmless("disable-proxy-intercept-errors", { noopValues: anyValue, note: notes.errors }),
   harmless("mirror-target mirror-host mirror-request-body mirror-uri", { note: "use an HTTPRoute to mirror requests" }),
   harmless("add-base-url base-url-scheme", { note: "response bodies are not changed" }),
   harmless("ssl-passthrough", {
-    noop: offValue,
+    noopValues: offValue,
     note: "Wherry terminates TLS; set backend-protocol to HTTPS, or use a TLSRoute",
   }),
   harmless("ssl-ciphers ssl-prefer-server-ciphers", { note: notes.ciphers }),
 
   // Backends
   implemented(harmless("backend-protocol")),
-  harmless("secure-backends grpc-backend", { noop: offValue, note: "use backend-protocol" }),
+  harmless("secure-backends grpc-backend", { noopValues: offValue, note: "use backend-protocol" }),
   harmless("fastcgi-index fastcgi-params-configmap", { note: notes.option }),
   implemented(harmless("proxy-body-size proxy-connect-timeout proxy-read-timeout proxy-send-timeout")),
   implemented(harmless("proxy-next-upstream proxy-next-upstream-timeout proxy-next-upstream-tries")),
-  implemented(restricts("proxy-ssl-verify", { noop: offValue })),
+  implemented(restricts("proxy-ssl-verify", { noopValues: offValue })),
   restricts("secure-verify-ca-secret", { note: "use proxy-ssl-secret and proxy-ssl-verify" }),
   implemented(harmless("proxy-ssl-secret proxy-ssl-name proxy-ssl-server-name")),
   harmless("proxy-ssl-ciphers proxy-ssl-protocols proxy-ssl-verify-depth", { note: notes.ciphers }),
   implemented(harmless("upstream-vhost x-forwarded-prefix")),
   harmless("proxy-cookie-domain proxy-cookie-path proxy-redirect-from proxy-redirect-to", {
-    noop: offValue,
+    noopValues: offValue,
     note: notes.headers,
   }),
   implemented(harmless("affinity session-cookie-name session-cookie-path session-cookie-max-age")),
@@ -170,34 +172,37 @@ const ingressNginx: readonly CatalogRow[] = [
   ),
   implemented(harmless("session-cookie-expires session-cookie-samesite session-cookie-secure")),
   implemented(harmless("session-cookie-conditional-samesite-none")),
-  harmless("session-cookie-hash", { noop: anyValue, note: "the cookie's value is opaque" }),
+  harmless("session-cookie-hash", { noopValues: anyValue, note: "the cookie's value is opaque" }),
   implemented(harmless("load-balance upstream-hash-by")),
   harmless("upstream-hash-by-subset upstream-hash-by-subset-size", {
     note: notes.balancing,
   }),
-  harmless("service-upstream", { noop: offValue, note: "requests go directly to the Service's endpoints" }),
+  harmless("service-upstream", { noopValues: offValue, note: "requests go directly to the Service's endpoints" }),
   harmless("upstream-fail-timeout upstream-max-fails", { note: notes.health }),
 
   // Tuning and observability
   harmless("client-body-buffer-size proxy-buffers-number proxy-busy-buffers-size proxy-max-temp-file-size", {
-    noop: anyValue,
+    noopValues: anyValue,
     note: notes.buffers,
   }),
   headerBufferSize,
-  harmless("proxy-buffering proxy-request-buffering", { noop: offValue, note: notes.buffers }),
-  harmless("proxy-http-version", { noop: /^1\.1$/, note: "backends get HTTP/1.1" }),
-  harmless("connection-proxy-header", { noop: /^(keep-alive|upgrade)$/i, note: "Wherry manages its own connections" }),
-  harmless("websocket-services", { noop: anyValue, note: "WebSockets need no annotation" }),
-  harmless("http2-push-preload", { noop: offValue, note: "HTTP/2 server push is not used" }),
+  harmless("proxy-buffering proxy-request-buffering", { noopValues: offValue, note: notes.buffers }),
+  harmless("proxy-http-version", { noopValues: /^1\.1$/, note: "backends get HTTP/1.1" }),
+  harmless("connection-proxy-header", {
+    noopValues: /^(keep-alive|upgrade)$/i,
+    note: "Wherry manages its own connections",
+  }),
+  harmless("websocket-services", { noopValues: anyValue, note: "WebSockets need no annotation" }),
+  harmless("http2-push-preload", { noopValues: offValue, note: "HTTP/2 server push is not used" }),
   harmless("enable-access-log", { note: notes.logs }),
-  harmless("enable-rewrite-log", { noop: offValue, note: "rewrites are not logged" }),
+  harmless("enable-rewrite-log", { noopValues: offValue, note: "rewrites are not logged" }),
   harmless(
     `enable-opentelemetry opentelemetry-operation-name opentelemetry-trust-incoming-span enable-opentracing
     opentracing-trust-incoming-span`,
-    { noop: offValue, note: notes.tracing },
+    { noopValues: offValue, note: notes.tracing },
   ),
   harmless("enable-influxdb influxdb-host influxdb-measurement influxdb-port influxdb-server-name", {
-    noop: offValue,
+    noopValues: offValue,
     note: "scrape the node's metrics instead",
   }),
 ];
@@ -207,15 +212,18 @@ const traefik: readonly CatalogRow[] = [
   implemented(restricts("router.tls", { note: "HTTPS only" })),
   restricts("router.middlewares", { note: "Middleware objects are not read, and may authenticate or filter clients" }),
   restricts("router.tls.options", { note: "TLSOption objects are not read, and may require client certificates" }),
-  restricts("router.pathmatcher", { noop: /^PathPrefix$/, scope: "paths", note: "use pathType" }),
+  restricts("router.pathmatcher", { noopValues: /^PathPrefix$/, scope: "paths", note: "use pathType" }),
   harmless("router.tls.certresolver router.tls.domains.n.main router.tls.domains.n.sans", {
     note: "set wherry.io/tls to auto to get a certificate",
   }),
   harmless("router.priority", { note: notes.priority }),
   harmless("router.rulesyntax", { note: "paths are matched as Kubernetes defines" }),
   harmless("router.observability.accesslogs", { note: notes.logs }),
-  harmless("router.observability.metrics", { noop: onValue, note: "every route has metrics" }),
-  harmless("router.observability.tracing router.observability.traceverbosity", { noop: offValue, note: notes.tracing }),
+  harmless("router.observability.metrics", { noopValues: onValue, note: "every route has metrics" }),
+  harmless("router.observability.tracing router.observability.traceverbosity", {
+    noopValues: offValue,
+    note: notes.tracing,
+  }),
   implemented(harmless("service.serversscheme", { onService: true })),
   implemented(
     harmless(
@@ -229,10 +237,14 @@ const traefik: readonly CatalogRow[] = [
   implemented(harmless("service.sticky.cookie.samesite service.sticky.cookie.domain", { onService: true })),
   restricts("service.middlewares", { onService: true, note: "Middleware objects are not read" }),
   harmless("service.serverstransport", { onService: true, note: "ServersTransport objects are not read" }),
-  harmless("service.passhostheader", { onService: true, noop: onValue, note: "the client's Host header is passed on" }),
+  harmless("service.passhostheader", {
+    onService: true,
+    noopValues: onValue,
+    note: "the client's Host header is passed on",
+  }),
   harmless("service.nativelb service.nodeportlb", {
     onService: true,
-    noop: offValue,
+    noopValues: offValue,
     note: "requests go directly to the Service's endpoints",
   }),
 ];
@@ -254,15 +266,18 @@ const traefikV1: readonly CatalogRow[] = [
   harmless("auth-response-headers auth-trust-headers auth-tls-insecure pass-tls-cert pass-client-tls-cert", {
     note: notes.option,
   }),
-  harmless("auth-remove-header", { noop: onValue, note: "the password is never passed on" }),
-  restricts("whitelist-x-forwarded-for", { noop: offValue, note: "list the proxy among the trusted proxies instead" }),
+  harmless("auth-remove-header", { noopValues: onValue, note: "the password is never passed on" }),
+  restricts("whitelist-x-forwarded-for", {
+    noopValues: offValue,
+    note: "list the proxy among the trusted proxies instead",
+  }),
   restricts("allowed-hosts", { note: "list the hosts in the Ingress's rules" }),
   restricts("rate-limit", { note: "use nginx.ingress.kubernetes.io/limit-rps" }),
   restricts("redirect-regex", { note: "the redirect may hide paths of the backend" }),
   restricts("request-modifier", { note: rewriteRisk }),
   restricts("rewrite-target", { risk: riskUnless(/^\/$/, rewriteRisk), note: "use the annotation of ingress-nginx" }),
   restricts("rule-type", {
-    noop: /^PathPrefix$/,
+    noopValues: /^PathPrefix$/,
     risk: riskUnless(/^PathPrefixStrip$/, "it changes which paths match"),
     note: "use pathType and nginx.ingress.kubernetes.io/rewrite-target",
   }),
@@ -270,12 +285,12 @@ const traefikV1: readonly CatalogRow[] = [
   harmless("redirect-permanent redirect-replacement is-development proxy-headers ssl-proxy-headers", {
     note: notes.option,
   }),
-  harmless("ssl-temporary-redirect ssl-host ssl-force-host", { noop: offValue, note: notes.redirect }),
+  harmless("ssl-temporary-redirect ssl-host ssl-force-host", { noopValues: offValue, note: notes.redirect }),
   harmless(
     `browser-xss-filter content-security-policy content-type-nosniff custom-browser-xss-value custom-frame-options-value
     custom-response-headers force-hsts frame-deny hsts-include-subdomains hsts-max-age hsts-preload public-key
     referrer-policy`,
-    { noop: offValue, note: notes.headers },
+    { noopValues: offValue, note: notes.headers },
   ),
   harmless("affinity session-cookie-name session-secure session-http-only session-same-site", { note: notes.sticky }),
   harmless("load-balancer-method service-weights circuit-breaker-expression max-conn-amount max-conn-extractor-func", {
@@ -283,7 +298,7 @@ const traefikV1: readonly CatalogRow[] = [
   }),
   harmless("buffering responseforwarding-flushinterval", { note: notes.buffers }),
   harmless("error-pages", { note: notes.errors }),
-  harmless("preserve-host", { noop: onValue, note: "the client's Host header is passed on" }),
+  harmless("preserve-host", { noopValues: onValue, note: "the client's Host header is passed on" }),
   harmless("priority", { note: notes.priority }),
 ];
 
@@ -291,7 +306,7 @@ const traefikLabels: readonly CatalogRow[] = [
   implemented(restricts("frontend.entrypoints frontend.redirect.entrypoint")),
   restricts("frontend.redirect.regex", { note: "the redirect may hide paths of the backend" }),
   restricts("frontend.rule.type", {
-    noop: /^PathPrefix$/,
+    noopValues: /^PathPrefix$/,
     risk: riskUnless(/^PathPrefixStrip$/, "it changes which paths match"),
   }),
   harmless(
@@ -312,8 +327,8 @@ const f5: readonly CatalogRow[] = [
   restricts("jwt-key", { note: "use nginx.ingress.kubernetes.io/auth-url" }),
   restricts("policies", { note: "Policy objects are not read, and may authenticate or filter clients" }),
   restricts("limit-req-rate", { note: "use nginx.ingress.kubernetes.io/limit-rps" }),
-  restricts("listen-ports", { noop: /^80$/, risk: portRisk("80"), note: "Ingresses use port 80" }),
-  restricts("listen-ports-ssl", { noop: /^443$/, risk: portRisk("443"), note: "Ingresses use port 443" }),
+  restricts("listen-ports", { noopValues: /^80$/, risk: portRisk("80"), note: "Ingresses use port 80" }),
+  restricts("listen-ports-ssl", { noopValues: /^443$/, risk: portRisk("443"), note: "Ingresses use port 443" }),
   restricts("location-snippets", { risk: snippetRisk }),
   restricts("server-snippets", { risk: snippetRisk, scope: "host" }),
   restricts("path-regex", { scope: "paths", note: "use pathType or nginx.ingress.kubernetes.io/use-regex" }),
@@ -329,13 +344,13 @@ const f5: readonly CatalogRow[] = [
     { note: notes.option },
   ),
   harmless("mergeable-ingress-type", { note: "Ingresses of one host are merged, but do not inherit annotations" }),
-  harmless("redirect-to-https http-redirect-code", { noop: offValue, note: notes.redirect }),
+  harmless("redirect-to-https http-redirect-code", { noopValues: offValue, note: notes.redirect }),
   harmless("ssl-services grpc-services", { note: "use nginx.ingress.kubernetes.io/backend-protocol" }),
   harmless("sticky-cookie-services", { note: notes.sticky }),
   harmless(
     `add-header add-header-inherit hsts hsts-behind-proxy hsts-include-subdomains hsts-max-age proxy-hide-headers
     proxy-pass-headers proxy-redirect-from proxy-redirect-to server-tokens`,
-    { noop: offValue, note: notes.headers },
+    { noopValues: offValue, note: notes.headers },
   ),
   harmless("custom-http-errors", { note: notes.errors }),
   harmless("fail-timeout max-fails health-checks health-checks-mandatory health-checks-mandatory-queue", {
@@ -348,17 +363,17 @@ const f5: readonly CatalogRow[] = [
   ),
   harmless("ssl-ciphers ssl-prefer-server-ciphers", { note: notes.ciphers }),
   headerBufferSize,
-  harmless("proxy-buffering", { noop: offValue, note: notes.buffers }),
+  harmless("proxy-buffering", { noopValues: offValue, note: notes.buffers }),
   harmless(
     `client-body-buffer-size proxy-buffers proxy-busy-buffers-size proxy-max-temp-file-size
     upstream-zone-size`,
-    { noop: anyValue, note: notes.buffers },
+    { noopValues: anyValue, note: notes.buffers },
   ),
-  harmless("websocket-services", { noop: anyValue, note: "WebSockets need no annotation" }),
+  harmless("websocket-services", { noopValues: anyValue, note: "WebSockets need no annotation" }),
 ];
 
 const appProtect: readonly CatalogRow[] = [
-  restricts("app-protect-enable", { noop: offValue, note: notes.waf }),
+  restricts("app-protect-enable", { noopValues: offValue, note: notes.waf }),
   restricts("app-protect-policy app-protect-dos-resource", { note: notes.waf }),
   harmless("app-protect-security-log app-protect-security-log-destination app-protect-security-log-enable", {
     note: notes.option,
@@ -407,6 +422,6 @@ export function classify(key: string): Classification | undefined {
   if (nginxEntry?.implemented) return { ...nginxEntry, implemented: false, note: `use the prefix ${nginxPrefix}` };
   if (nginxEntry !== undefined) return nginxEntry;
   return suggestsAccessControl.test(shortName) && !shortName.startsWith("cors-")
-    ? { restricts: true, note: "unknown, and its name suggests access control" }
-    : { restricts: false, note: "unknown" };
+    ? { restrictsAccess: true, note: "unknown, and its name suggests access control" }
+    : { restrictsAccess: false, note: "unknown" };
 }

@@ -41,7 +41,7 @@ export function createHostCloser(
       closure.names.add(host);
       for (const { ingress } of byHost.get(host) ?? []) {
         const { namespace: otherNamespace = "" } = ingress.metadata;
-        if (ingress === restrictingIngress || !owners.governs(namespace, otherNamespace, host)) continue;
+        if (ingress === restrictingIngress || !owners.hostSettingsApply(namespace, otherNamespace, host)) continue;
         closure.affected.add(ingress);
         reporter(ingress)(
           closedReason,
@@ -56,7 +56,7 @@ export function createHostCloser(
     [...closures].reduce(
       (tables, [namespace, { names, affected }]) =>
         closeTables(tables, names, [...affected], (routeNamespace, host) =>
-          owners.governs(namespace, routeNamespace, host),
+          owners.hostSettingsApply(namespace, routeNamespace, host),
         ),
       hosts,
     );
@@ -98,7 +98,7 @@ function closeTables(
 function hostWideRestrictions({ metadata: { annotations = {} } }: Observed<Ingress>): string[] {
   const restrictions = new Annotations(annotations)
     .omissions()
-    .filter(({ key, restricts }) => restricts && !isWaived(key, annotations[waiverAnnotation]));
+    .filter(({ key, restrictsAccess }) => restrictsAccess && !isWaived(key, annotations[waiverAnnotation]));
   // In F5's NGINX Ingress Controller, "minion" Ingresses inherit the annotations of their host's "master" Ingress.
   const isMaster = annotations["nginx.org/mergeable-ingress-type"]?.trim() === "master";
   return restrictions.flatMap(({ key }) => {

@@ -13,10 +13,10 @@ const usersSecret = stored({
 
 function translate(annotations: Values) {
   const ingress = ingressOf("web", { annotations, paths: [{ host: "shop.test", to: "web" }] });
-  const { secure, findings } = ingressRoutes(clusterOf([ingress], { secrets: [usersSecret] }), 0);
+  const { httpsHosts, findings } = ingressRoutes(clusterOf([ingress], { secrets: [usersSecret] }), 0);
   return {
-    response: responseFor(secure, "shop.test", "/"),
-    route: routeFor(secure, "shop.test", "/"),
+    response: responseFor(httpsHosts, "shop.test", "/"),
+    route: routeFor(httpsHosts, "shop.test", "/"),
     events: findings.map(({ reason, message }) => `${reason}: ${message}`),
   };
 }
@@ -128,9 +128,9 @@ describe("an annotation for the whole host", () => {
       ingressOf("neighbour", { paths: [{ host, path: "/admin", to: "b" }] }),
       ingressOf("other", { paths: [{ host: "other.test", path: "/c", to: "c" }] }),
     ];
-    const { secure, findings } = ingressRoutes(clusterOf(ingresses), 0);
+    const { httpsHosts, findings } = ingressRoutes(clusterOf(ingresses), 0);
     const warnedIngresses = findings.map(({ ingress }) => ingress.metadata.name).filter((name) => name !== "guarded");
-    const respond = (name: string, path: string) => responseFor(secure, name, path);
+    const respond = (name: string, path: string) => responseFor(httpsHosts, name, path);
     return [
       respond("shop.test", "/admin"),
       respond("other.test", "/admin"),
@@ -156,9 +156,12 @@ describe("an annotation for the whole host", () => {
   test("blocks another Ingress's default backend, but not its rules for other hosts", () => {
     const paths = ["shop.test", "blog.test"].map((host) => ({ host, path: "/b", to: "b" }));
     const guarded = ingressOf("guarded", { annotations: snippet, paths: [{ host: "shop.test", to: "a" }] });
-    const { secure } = ingressRoutes(clusterOf([guarded, ingressOf("neighbour", { paths, defaultBackend: "b" })]), 0);
+    const { httpsHosts } = ingressRoutes(
+      clusterOf([guarded, ingressOf("neighbour", { paths, defaultBackend: "b" })]),
+      0,
+    );
     const hosts = ["shop.test", "blog.test", "foreign.test"];
-    expect(hosts.map((host) => responseFor(secure, host, "/b"))).toEqual(["503", "b", "503"]);
+    expect(hosts.map((host) => responseFor(httpsHosts, host, "/b"))).toEqual(["503", "b", "503"]);
   });
 
   test.each<Values>([

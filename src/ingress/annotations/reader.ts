@@ -24,7 +24,7 @@ export interface UnhonouredAnnotations {
 export interface Omission {
   readonly key: string;
   /** Whether the annotation restricts access. */
-  readonly restricts: boolean;
+  readonly restrictsAccess: boolean;
   readonly reason: string | undefined;
 }
 
@@ -47,7 +47,7 @@ export class Annotations {
    * Maps each name that parsers use to the annotation keys that are spellings of it. The first key takes precedence.
    */
   readonly #keys = new Map<string, string[]>();
-  readonly #untaken = new Set<string>();
+  readonly #unconsumedKeys = new Set<string>();
   readonly #omissions: Omission[] = [];
 
   constructor(annotations: Readonly<Record<string, string>>) {
@@ -60,7 +60,7 @@ export class Annotations {
       if (classification === undefined || isRepeated) continue;
       const name = classification.sameAs ?? canonicalName(key).replace(nginxPrefix, "");
       this.#keys.set(name, [...(this.#keys.get(name) ?? []), key]);
-      this.#untaken.add(key);
+      this.#unconsumedKeys.add(key);
     }
   }
 
@@ -85,7 +85,8 @@ export class Annotations {
    */
   take(name: string): string | undefined {
     const value = this.peek(name);
-    for (const key of this.#keys.get(name) ?? []) if (this.#valueOf(key) === (value ?? "")) this.#untaken.delete(key);
+    for (const key of this.#keys.get(name) ?? [])
+      if (this.#valueOf(key) === (value ?? "")) this.#unconsumedKeys.delete(key);
     return value;
   }
 
@@ -110,27 +111,27 @@ export class Annotations {
   /** Records that the value cannot be honoured. The Ingress is served without it, and an event gives the reason. */
   ignore(name: string, reason: string): void {
     this.take(name);
-    this.#omissions.push({ key: this.#keyOf(name), restricts: false, reason });
+    this.#omissions.push({ key: this.#keyOf(name), restrictsAccess: false, reason });
   }
 
   /** Records that the annotation restricts access and cannot be enforced, so the Ingress is not served. */
   markUnenforceable(name: string, reason?: string): void {
     this.take(name);
-    this.#omissions.push({ key: this.#keyOf(name), restricts: true, reason });
+    this.#omissions.push({ key: this.#keyOf(name), restrictsAccess: true, reason });
   }
 
   /** Returns the annotations that have not been honoured so far, sorted by key. */
   omissions(): Omission[] {
-    const untaken = [...this.#untaken].flatMap((key) => this.#omissionOf(key) ?? []);
-    return [...this.#omissions, ...untaken].sort((a, b) => (a.key < b.key ? -1 : a.key > b.key ? 1 : 0));
+    const unconsumed = [...this.#unconsumedKeys].flatMap((key) => this.#omissionOf(key) ?? []);
+    return [...this.#omissions, ...unconsumed].sort((a, b) => (a.key < b.key ? -1 : a.key > b.key ? 1 : 0));
   }
 
   /** Groups the annotations that were not honoured by their consequence. */
   unhonoured(waiver = this.#values[waiverAnnotation]): UnhonouredAnnotations {
     const omissions = this.omissions();
-    const restrictions = omissions.filter(({ restricts }) => restricts);
+    const restrictions = omissions.filter(({ restrictsAccess }) => restrictsAccess);
     return {
-      ignored: omissions.filter(({ restricts }) => !restricts).map(describeOmission),
+      ignored: omissions.filter(({ restrictsAccess }) => !restrictsAccess).map(describeOmission),
       unenforceable: restrictions.filter(({ key }) => !isWaived(key, waiver)).map(describeOmission),
       waived: restrictions.filter(({ key }) => isWaived(key, waiver)).map(describeOmission),
     };
@@ -149,15 +150,15 @@ export class Annotations {
   #omissionOf(key: string): Omission | undefined {
     const value = this.#valueOf(key);
     const classification = classify(key);
-    if (classification === undefined || value === "" || classification.noop?.test(value)) return undefined;
-    const { restricts, implemented, note, risk, needs, sameAs } = classification;
+    if (classification === undefined || value === "" || classification.noopValues?.test(value)) return undefined;
+    const { restrictsAccess, implemented, note, risk, requiredAnnotation, sameAs } = classification;
     if (sameAs !== undefined && this.#keyOf(sameAs) !== key)
-      return { key, restricts, reason: `it conflicts with ${this.#keyOf(sameAs)}` };
-    if (needs !== undefined && this.peek(needs) === undefined)
-      return { key, restricts: false, reason: `it applies only with ${nginxPrefix}${needs}` };
+      return { key, restrictsAccess, reason: `it conflicts with ${this.#keyOf(sameAs)}` };
+    if (requiredAnnotation !== undefined && this.peek(requiredAnnotation) === undefined)
+      return { key, restrictsAccess: false, reason: `it applies only with ${nginxPrefix}${requiredAnnotation}` };
     const reason = implemented ? "it does not apply here" : note;
-    if (risk === undefined) return { key, restricts, reason };
+    if (risk === undefined) return { key, restrictsAccess, reason };
     const riskReason = risk(value);
-    return { key, restricts: riskReason !== undefined, reason: riskReason ?? reason };
+    return { key, restrictsAccess: riskReason !== undefined, reason: riskReason ?? reason };
   }
 }

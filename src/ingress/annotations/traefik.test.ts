@@ -38,8 +38,8 @@ test("each listener serves only the Ingresses of its entry point", () => {
   const ingressOnEntryPoint = (name: string, path = "/") =>
     ingressOf(name, { annotations: traefikAnnotations({ "router.entrypoints": name }), paths: [{ path, to: name }] });
   const responses = (...ingresses: ReturnType<typeof ingressOnEntryPoint>[]) => {
-    const { plain, secure } = ingressRoutes(clusterOf(ingresses), 0);
-    return [plain, secure].map((hosts) => responseFor(hosts, "shop.test", "/admin"));
+    const { httpHosts, httpsHosts } = ingressRoutes(clusterOf(ingresses), 0);
+    return [httpHosts, httpsHosts].map((hosts) => responseFor(hosts, "shop.test", "/admin"));
   };
   expect(responses(ingressOnEntryPoint("websecure"))).toEqual(["308", "websecure"]);
   expect(responses(ingressOnEntryPoint("web"))).toEqual(["web", "404"]);

@@ -10,7 +10,7 @@ export interface UpstreamSettings {
   readonly limits: Pick<HttpRoute, "maxBodyBytes" | "readTimeoutMs" | "sendTimeoutMs" | "connectTimeoutMs" | "retries">;
   /** The protocol to the backend. "auto" means the same scheme as the client's request. */
   readonly protocol: HttpBackend["protocol"] | "auto";
-  readonly tls: { readonly name: string | undefined; readonly sendsName: boolean; readonly ca: string | undefined };
+  readonly tls: { readonly name: string | undefined; readonly sendsSni: boolean; readonly ca: string | undefined };
 }
 
 const protocols = new Map<string, UpstreamSettings["protocol"]>([
@@ -34,22 +34,22 @@ export function upstreamSettings(annotations: Annotations, context: AnnotationCo
     protocol: annotations.read("backend-protocol", (text) => protocols.get(text.toUpperCase())) ?? "http",
     tls: {
       name: annotations.read("proxy-ssl-name", patternParser(/^[\w.-]+$/)),
-      sendsName: annotations.read("proxy-ssl-server-name", patternParser(/^(?:on|off)$/)) === "on",
+      sendsSni: annotations.read("proxy-ssl-server-name", patternParser(/^(?:on|off)$/)) === "on",
       ca: trustedCa(annotations, context),
     },
   };
 }
 
 export function connectionOf(
-  { protocol, tls: { name, sendsName, ca } }: UpstreamSettings,
+  { protocol, tls: { name, sendsSni, ca } }: UpstreamSettings,
   rule: RuleVariables,
   isSecure: boolean,
 ): Pick<HttpBackend, "protocol" | "tls"> {
   const tlsName = name ?? `${rule.service_name}.${rule.namespace}.svc`;
-  const tls = { ...(sendsName && { serverName: tlsName }), ...(ca !== undefined && { verify: { name: tlsName, ca } }) };
+  const tls = { ...(sendsSni && { serverName: tlsName }), ...(ca !== undefined && { verify: { name: tlsName, ca } }) };
   return {
     protocol: protocol !== "auto" ? protocol : isSecure ? "https" : "http",
-    ...(sendsName || ca !== undefined ? { tls } : {}),
+    ...(sendsSni || ca !== undefined ? { tls } : {}),
   };
 }
 

@@ -51,7 +51,7 @@ export class BackendTlsPolicies {
     readonly { readonly policy: Policy; readonly sectionName: string | undefined }[]
   >;
   readonly #resolved = new Map<Policy, ResolvedPolicy>();
-  /** For each policy and Gateway, the `isApplied` values that were passed to `noteUse`. */
+  /** For each policy and Gateway, the `isApplied` values that were passed to `recordUse`. */
   readonly #uses = new Map<Policy, Map<Observed<Gateway>, Set<boolean>>>();
 
   constructor(objects: GatewayObjects) {
@@ -79,7 +79,7 @@ export class BackendTlsPolicies {
    * Records that a route of `gateway` uses the target. `isApplied` says whether policies apply to that route. They do
    * not if it forwards the client's bytes unchanged.
    */
-  noteUse({ namespace, name }: PolicyTarget, gateway: Observed<Gateway>, isApplied: boolean): void {
+  recordUse({ namespace, name }: PolicyTarget, gateway: Observed<Gateway>, isApplied: boolean): void {
     for (const { policy } of this.#byService.get(`${namespace}/${name}`) ?? []) {
       const uses = this.#uses.get(policy) ?? new Map<Observed<Gateway>, Set<boolean>>();
       this.#uses.set(policy, uses.set(gateway, (uses.get(gateway) ?? new Set<boolean>()).add(isApplied)));

@@ -171,7 +171,7 @@ export class Placements {
   #parseRules(attached: AttachedRoute, listener?: LiveListener): ParsedRules {
     const isOpaque = listener === undefined || listener.nodePort === undefined || listener.isPassthrough;
     const tlsFor = (target: PolicyTarget) => {
-      if (listener !== undefined) this.policies.noteUse(target, listener.gateway, !isOpaque);
+      if (listener !== undefined) this.policies.recordUse(target, listener.gateway, !isOpaque);
       return isOpaque ? undefined : this.policies.tlsFor(target);
     };
     const parsedRules =

@@ -39,7 +39,8 @@ function bestListeners(listeners: readonly LiveListener[], name: string, owners:
     const best = bestByGateway.get(uid);
     if (!coversHost(listener.hostname, name)) continue;
     const { namespace = "" } = listener.parent.metadata;
-    if (namespace !== listener.gateway.metadata.namespace && !owners.reaches(namespace, name, listener.id)) continue;
+    if (namespace !== listener.gateway.metadata.namespace && !owners.allowsFallbackRoutes(namespace, name, listener.id))
+      continue;
     if (best === undefined || bySpecificity(listener.hostname, best.hostname) < 0) bestByGateway.set(uid, listener);
   }
   return new Set(bestByGateway.values());
@@ -72,7 +73,7 @@ export function gatewayHosts(
       ({ listener, host }) => applicableListeners.has(listener) && coversHost(host, name),
     );
     const allowedRoutes = matchingRoutes.filter(({ listener, route }) =>
-      owners.reaches(namespaceOfRoute(route) ?? "", name, listener.id),
+      owners.allowsFallbackRoutes(namespaceOfRoute(route) ?? "", name, listener.id),
     );
     if (!names.has(name) && allowedRoutes.length === matchingRoutes.length) return [];
     allowedRoutes.sort((a, b) => byPrecedence(a, b) || compareRoutes(a.route, b.route));
@@ -107,7 +108,9 @@ export function tlsRoutesOf(
     const [best] = [...(byHost.get(name) ?? []), ...(https.has(name) ? [] : wildcardRoutes)]
       .filter(
         ({ listener, host, namespace }) =>
-          applicableListeners.has(listener) && coversHost(host, name) && owners.reaches(namespace, name, listener.id),
+          applicableListeners.has(listener) &&
+          coversHost(host, name) &&
+          owners.allowsFallbackRoutes(namespace, name, listener.id),
       )
       .sort(byPrecedence);
     if (best === undefined) return { name, mode: "https", backends: [] };

@@ -25,8 +25,8 @@ interface Claimant {
 
 function claimFactoryFor({ namespace = "", name, creationTimestamp, annotations }: Claimant) {
   const sharedWith = annotations?.[shareHostsAnnotation]?.split(/[\s,]+/);
-  const since = `${creationTimestamp} ${namespace}/${name}`;
-  return (host: string, kind: HostClaim["kind"]): HostClaim => ({ namespace, host, kind, since, sharedWith });
+  const ageSortKey = `${creationTimestamp} ${namespace}/${name}`;
+  return (host: string, kind: HostClaim["kind"]): HostClaim => ({ namespace, host, kind, ageSortKey, sharedWith });
 }
 
 export function ingressClaims(objects: {
@@ -75,7 +75,7 @@ export function gatewayClaims(objects: Omit<GatewayObjects, "service" | "slices"
   const claims: HostClaim[] = [];
   for (const { parent, hostname, id, isAccepted, nodePort } of [...listeners.values()].flat())
     if (isAccepted && nodePort !== undefined)
-      claims.push({ ...claimFactoryFor(parent.metadata)(hostname, "route"), isDeep: true, listener: id });
+      claims.push({ ...claimFactoryFor(parent.metadata)(hostname, "route"), isMultiLabel: true, listener: id });
   for (const attachedRoute of attachRoutes(objectsWithoutBackends, listeners)) {
     const { kind: routeKind, route, parents } = attachedRoute;
     if (routeKind === "TCPRoute" || routeKind === "UDPRoute") continue;
@@ -83,7 +83,7 @@ export function gatewayClaims(objects: Omit<GatewayObjects, "service" | "slices"
     for (const { listener, hosts } of parents.flatMap((parent) => parent.listeners))
       for (const host of hosts) {
         const kind = host === listener.hostname ? "secondary" : "route";
-        claims.push({ ...claim(host, kind), isDeep: true, listener: listener.id });
+        claims.push({ ...claim(host, kind), isMultiLabel: true, listener: listener.id });
         // Attribute a path to the Gateway instead of to the listener. Otherwise, a redirect to HTTPS on one listener
         // would block routes on the Gateway's other listeners from using the same path.
         for (const path of host === "" && !objects.hasAddressPool ? pathsOf(attachedRoute, objectsWithoutBackends) : [])

@@ -261,7 +261,7 @@ test("an upgrade preserves existing host sharing until the owner sets the sharin
     .put("thief", [`${host}/x`])
     .put("infra", [`${host}/x/y`], {}, "more")
     .expect(responses);
-  expect(cluster.translate().ingresses.rejected.size).toBe(2);
+  expect(cluster.translate().ingresses.rejectedUids.size).toBe(2);
   cluster
     .remove("blog")
     .record()

@@ -25,9 +25,9 @@ export interface HostClaim {
    */
   readonly kind: (typeof claimKinds)[number];
   /** A sort key that puts the claims of older objects first. */
-  readonly since: string;
+  readonly ageSortKey: string;
   /** Set for a Gateway API claim, whose wildcard can match more than one label. */
-  readonly isDeep?: boolean;
+  readonly isMultiLabel?: boolean;
   /** Identifies the Gateway listener through which the host is served. For a path, it identifies the Gateway. */
   readonly listener?: string;
   readonly sharedWith?: readonly string[] | undefined;
@@ -46,7 +46,7 @@ export const markerNamespace = "kube-system";
 
 interface Ownership {
   readonly owner: string;
-  readonly isDeep: boolean;
+  readonly isMultiLabel: boolean;
   /**
    * The listeners through which the owner serves the host. Any namespace that such a listener admits may use the host
    * on that listener.
@@ -58,7 +58,7 @@ interface Ownership {
    * The roles that other namespaces retain without the owner's permission, such as from before an upgrade, keyed by
    * namespace.
    */
-  readonly inherited: Map<string, HostRole>;
+  readonly inheritedRoles: Map<string, HostRole>;
   /**
    * The recorded owner, if that namespace does not currently use the host. In that case, `owner` may be a guest
    * namespace that acts as the owner in the meantime.
@@ -78,7 +78,7 @@ export class HostOwners {
   /** Computes ownership from the claims and the namespaces' records. The order of the input does not matter. */
   constructor(claims: readonly HostClaim[], namespaces: readonly Observed<Namespace>[]) {
     const rank = ({ kind }: HostClaim) => claimKinds.indexOf(kind);
-    const sortedClaims = claims.toSorted((a, b) => rank(a) - rank(b) || compareText(a.since, b.since));
+    const sortedClaims = claims.toSorted((a, b) => rank(a) - rank(b) || compareText(a.ageSortKey, b.ageSortKey));
     const owningClaims = sortedClaims.filter(({ host, kind }) => host !== "" && kind !== "certificate");
     this.#claims = Map.groupBy(owningClaims, ({ host }) => host);
     const { byHost, hasMarker } = readRecords(namespaces);
@@ -106,7 +106,7 @@ export class HostOwners {
   /** Finds a host that a certificate for `wildcard` would cover, but that `namespace` must not serve. */
   foreignHostUnder(namespace: string, wildcard: string): string | undefined {
     if (!wildcard.startsWith("*.")) return undefined;
-    return this.hostsUnder(wildcard).find((host) => !this.reaches(namespace, host));
+    return this.hostsUnder(wildcard).find((host) => !this.allowsFallbackRoutes(namespace, host));
   }
 
   hostsUnder(wildcard: string): string[] {
@@ -120,7 +120,7 @@ export class HostOwners {
    */
   foreignPath(namespace: string, port = 80, listener?: string): string | undefined {
     return [...this.#byHost.keys()].find(
-      (name) => isPathClaimOn(name, port) && !this.reaches(namespace, name, listener),
+      (name) => isPathClaimOn(name, port) && !this.allowsFallbackRoutes(namespace, name, listener),
     );
   }
 
@@ -132,23 +132,25 @@ export class HostOwners {
   /** Whether objects in `namespace` may use `host` in their rules. */
   allows(namespace: string, host: string, listener?: string): boolean {
     const found = this.#ownership(host);
-    if (found === undefined || found.owner === namespace || this.isInvited(namespace, host)) return true;
-    return found.inherited.get(namespace) === "kept" || (listener !== undefined && found.listeners.has(listener));
+    if (found === undefined || found.owner === namespace || this.isSharedWith(namespace, host)) return true;
+    return found.inheritedRoles.get(namespace) === "kept" || (listener !== undefined && found.listeners.has(listener));
   }
 
   /** Whether the sharing annotation of the host's owner allows `namespace`. */
-  isInvited(namespace: string, host: string): boolean {
+  isSharedWith(namespace: string, host: string): boolean {
     const sharedWith = this.#ownership(host)?.sharedWith;
     return sharedWith !== undefined && (sharedWith.has(namespace) || sharedWith.has("*"));
   }
 
   /** Whether the wildcards, the rules without a host and the default backend of `namespace` apply to `host`. */
-  reaches(namespace: string, host: string, listener?: string): boolean {
-    return this.allows(namespace, host, listener) || this.#ownership(host)?.inherited.get(namespace) === "fallback";
+  allowsFallbackRoutes(namespace: string, host: string, listener?: string): boolean {
+    return (
+      this.allows(namespace, host, listener) || this.#ownership(host)?.inheritedRoles.get(namespace) === "fallback"
+    );
   }
 
   /** Whether a host-wide setting in namespace `from` applies to the routes that namespace `to` has on `host`. */
-  governs(from: string, to: string, host: string): boolean {
+  hostSettingsApply(from: string, to: string, host: string): boolean {
     return from === to || this.ownerOf(host) === from;
   }
 
@@ -173,13 +175,13 @@ export class HostOwners {
   /** The records for the leader to write: each namespace's role for each host. */
   records(released: ReadonlySet<string> = new Set()): Map<string, Map<string, HostRole>> {
     const records = new Map<string, Map<string, HostRole>>();
-    for (const [host, { owner, absentOwner, inherited }] of this.#byHost) {
+    for (const [host, { owner, absentOwner, inheritedRoles }] of this.#byHost) {
       if (released.has(host)) continue;
       const set = (namespace: string, role: HostRole) =>
         records.set(namespace, (records.get(namespace) ?? new Map<string, HostRole>()).set(host, role));
-      for (const [namespace, role] of inherited) set(namespace, role);
+      for (const [namespace, role] of inheritedRoles) set(namespace, role);
       for (const { namespace, listener } of this.#claims.get(host) ?? [])
-        if (inherited.get(namespace) !== "kept" && this.allows(namespace, host, listener)) set(namespace, "guest");
+        if (inheritedRoles.get(namespace) !== "kept" && this.allows(namespace, host, listener)) set(namespace, "guest");
       set(absentOwner ?? owner, "owner");
     }
     return records;
@@ -195,12 +197,12 @@ export class HostOwners {
     const namespace = activeNamespace ?? absentOwner;
     if (namespace === undefined || (activeNamespace === undefined && terminatingNamespaces.has(namespace))) return;
     if (activeNamespace === undefined) this.#unusedHosts.add(host);
-    const { inherited, sharedWith } = this.#setOwner(host, namespace, absentOwner);
+    const { inheritedRoles, sharedWith } = this.#setOwner(host, namespace, absentOwner);
     if (sharedWith !== undefined) return;
     for (const [other, role] of recorded) {
-      if (role === "kept" || role === "fallback") inherited.set(other, role);
+      if (role === "kept" || role === "fallback") inheritedRoles.set(other, role);
       // The owner has no objects left, so its sharing annotation is gone too. Keep serving its guests anyway.
-      else if (role === "guest" && ownerClaim === undefined) inherited.set(other, "kept");
+      else if (role === "guest" && ownerClaim === undefined) inheritedRoles.set(other, "kept");
     }
   }
 
@@ -209,10 +211,10 @@ export class HostOwners {
     const hasSharingAnnotation = ownerClaims.some(({ sharedWith }) => sharedWith !== undefined);
     const ownership: Ownership = {
       owner,
-      isDeep: ownerClaims.some(({ isDeep }) => isDeep),
+      isMultiLabel: ownerClaims.some(({ isMultiLabel }) => isMultiLabel),
       listeners: new Set(ownerClaims.flatMap(({ listener }) => listener ?? [])),
       sharedWith: hasSharingAnnotation ? new Set(ownerClaims.flatMap(({ sharedWith }) => sharedWith ?? [])) : undefined,
-      inherited: new Map(),
+      inheritedRoles: new Map(),
       absentOwner: hasSharingAnnotation ? undefined : absentOwner,
     };
     this.#byHost.set(host, ownership);
@@ -227,21 +229,21 @@ export class HostOwners {
     const grant = (host: string | undefined, namespace: string, role: HostRole) => {
       const found = host === undefined || host === defaultBackendClaim ? undefined : this.#byHost.get(host);
       if (found === undefined || found.sharedWith !== undefined || found.owner === namespace) return;
-      if (found.inherited.get(namespace) !== "kept") found.inherited.set(namespace, role);
+      if (found.inheritedRoles.get(namespace) !== "kept") found.inheritedRoles.set(namespace, role);
     };
     const wildcardClaims = new Map<string, HostClaim>();
     for (const claim of claims) {
-      const { namespace, host, isDeep } = claim;
+      const { namespace, host, isMultiLabel } = claim;
       grant(host, namespace, "kept");
       grant(this.#wildcardOver(host), namespace, "kept");
-      if (host === "" || host.startsWith("*.")) wildcardClaims.set(`${namespace} ${host} ${isDeep}`, claim);
+      if (host === "" || host.startsWith("*.")) wildcardClaims.set(`${namespace} ${host} ${isMultiLabel}`, claim);
     }
-    for (const { namespace, host: pattern, isDeep = false } of wildcardClaims.values())
+    for (const { namespace, host: pattern, isMultiLabel = false } of wildcardClaims.values())
       for (const host of this.#byHost.keys())
         if (
           pattern === "" ||
           wildcardsOver(host)
-            .slice(0, isDeep ? undefined : 1)
+            .slice(0, isMultiLabel ? undefined : 1)
             .includes(pattern)
         )
           grant(host, namespace, "fallback");
@@ -261,7 +263,7 @@ export class HostOwners {
   #wildcardOver(host: string): string | undefined {
     return wildcardsOver(host).find((wildcard, at) => {
       const found = wildcard === host || !wildcard.includes(".", 2) ? undefined : this.#byHost.get(wildcard);
-      return found !== undefined && (at === 0 || found.isDeep);
+      return found !== undefined && (at === 0 || found.isMultiLabel);
     });
   }
 }

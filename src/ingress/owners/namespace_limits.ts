@@ -68,13 +68,13 @@ export function oversizedIngresses(served: readonly Observed<Ingress>[]): Readon
   const oversized = new Set<Observed<Ingress>>();
   for (const ingresses of Map.groupBy(served, ({ metadata }) => metadata.namespace).values()) {
     const count = new RouteCount();
-    const sizes = ingresses.map(sizeOf).sort((a, b) => a.total - b.total || (a.since < b.since ? -1 : 1));
+    const sizes = ingresses.map(sizeOf).sort((a, b) => a.total - b.total || (a.ageSortKey < b.ageSortKey ? -1 : 1));
     const dropped = sizes.filter(({ rules }) => !count.tryAdd(rules));
     for (const { ingress } of dropped) oversized.add(ingress);
     // If a dropped Ingress had access control, also drop the Ingresses that overlap its hosts. They could otherwise
     // serve its paths unprotected.
     const protectedHosts = new Set(
-      dropped.flatMap(({ rules, hasGuards }) => (hasGuards ? rules.map(({ host }) => host) : [])),
+      dropped.flatMap(({ rules, hasAccessControl }) => (hasAccessControl ? rules.map(({ host }) => host) : [])),
     );
     if (protectedHosts.size === 0) continue;
     const overlaps = (host: string) => host === "" || host.startsWith("*.") || protectedHosts.has(host);
@@ -88,9 +88,9 @@ interface Size {
   readonly rules: readonly { readonly host: string; readonly routes: number }[];
   readonly total: number;
   /** A sort key that puts older Ingresses first. */
-  readonly since: string;
+  readonly ageSortKey: string;
   /** Whether the Ingress has access-control annotations. */
-  readonly hasGuards: boolean;
+  readonly hasAccessControl: boolean;
 }
 
 const sizeCache = new WeakMap<Observed<Ingress>, Size>();
@@ -113,8 +113,8 @@ function sizeOf(ingress: Observed<Ingress>): Size {
     ingress,
     rules,
     total: rules.reduce((sum, { routes }) => sum + routes, 0),
-    since: `${metadata.creationTimestamp} ${metadata.name}`,
-    hasGuards: settings.some(([key]) => classify(key)?.restricts),
+    ageSortKey: `${metadata.creationTimestamp} ${metadata.name}`,
+    hasAccessControl: settings.some(([key]) => classify(key)?.restrictsAccess),
   };
   sizeCache.set(ingress, size);
   return size;

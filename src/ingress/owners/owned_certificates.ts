@@ -32,7 +32,7 @@ export function chosenCertificates(
     }
   const bestOffer = (host: string, candidates: readonly OfferedCertificate[] = []) =>
     candidates.find(({ namespace }) => namespace === owners.ownerOf(host)) ??
-    candidates.find(({ namespace, listener }) => owners.reaches(namespace, host, listener));
+    candidates.find(({ namespace, listener }) => owners.allowsFallbackRoutes(namespace, host, listener));
   const chosen = new Map<string, OfferedCertificate>();
   for (const [host, candidates] of byHost) {
     const offer = bestOffer(host, candidates);

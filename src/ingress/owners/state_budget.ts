@@ -104,7 +104,10 @@ class Budget {
     for (const certificate of state.certificates) {
       const offer = offerByHost.get(certificate.hosts[0]);
       if (offer !== undefined)
-        this.#certificateItems.set(certificate, this.#charge(offer.source, offer.namespace, sizes.of(certificate), 0));
+        this.#certificateItems.set(
+          certificate,
+          this.#charge(offer.source, offer.namespace, sizes.sizeOf(certificate), 0),
+        );
     }
   }
 
@@ -132,7 +135,7 @@ class Budget {
     for (const host of hosts.toSorted((a, b) => bySpecificity(b.name, a.name))) {
       const owner = this.#owners.ownerOf(host.name);
       const tableNamespace = host.routes.length === 0 ? (broadNamespace ?? owner) : owner;
-      chargeTable(host, tableNamespace, sizes.of({ ...host, routes: [] }));
+      chargeTable(host, tableNamespace, sizes.sizeOf({ ...host, routes: [] }));
       const items = host.routes.map((route) => {
         const namespace = namespaceOfRoute(route);
         if (namespace === undefined) return undefined;
@@ -141,8 +144,8 @@ class Budget {
         // the route's namespace over its share just by adding hosts.
         const chargedNamespace =
           broadKeys.has(route.key) && chargedKeys.has(route.key) ? (owner ?? namespace) : namespace;
-        const [bytes, closedBytes] = [sizes.of(route), sizes.of(closedRoute(route))];
-        return this.#charge(sourceOfRoute(route), chargedNamespace, bytes, closedBytes, sizes.sharedBy(route));
+        const [bytes, closedBytes] = [sizes.sizeOf(route), sizes.sizeOf(closedRoute(route))];
+        return this.#charge(sourceOfRoute(route), chargedNamespace, bytes, closedBytes, sizes.sharedValuesOf(route));
       });
       for (const { key } of host.routes) chargedKeys.add(key);
       this.#routeItems.set(host, items);
@@ -152,10 +155,10 @@ class Budget {
     const sourceByName = new Map(translated.map(({ name, backends }) => [name, streamSources.get(backends)]));
     for (const route of tlsRoutes) {
       const source = sourceByName.get(route.name);
-      const [bytes, closedBytes] = [sizes.of(route), sizes.of({ ...route, backends: [] })];
+      const [bytes, closedBytes] = [sizes.sizeOf(route), sizes.sizeOf({ ...route, backends: [] })];
       if (source === undefined) chargeTable(route, this.#owners.ownerOf(route.name), bytes);
       else {
-        const item = this.#charge(source, namespaceOfSource(source), bytes, closedBytes, sizes.sharedBy(route));
+        const item = this.#charge(source, namespaceOfSource(source), bytes, closedBytes, sizes.sharedValuesOf(route));
         this.#streamItems.set(route, item);
       }
     }

@@ -26,12 +26,12 @@ export class StateSizes {
   }
 
   total(): number {
-    const bytes = this.of(this.#state);
+    const bytes = this.sizeOf(this.#state);
     return [...this.#sharedPems].reduce((total, pem) => total + this.sizeOfShared(pem), bytes);
   }
 
   /** The size of a value. A large client CA or revocation list counts only as its digest. */
-  of(value: unknown): number {
+  sizeOf(value: unknown): number {
     const isCached = typeof value === "string" ? value.length > maxUncachedLength : typeof value === "object";
     if (!isCached || value === null) return Buffer.byteLength(JSON.stringify(value) ?? "");
     let bytes = this.#cache.get(value);
@@ -43,20 +43,20 @@ export class StateSizes {
   }
 
   #sizeOfObject(value: object): number {
-    if (Array.isArray(value)) return value.reduce((bytes: number, element) => bytes + this.of(element) + 1, 1);
+    if (Array.isArray(value)) return value.reduce((bytes: number, element) => bytes + this.sizeOf(element) + 1, 1);
     const isCaFilter = "type" in value && value.type === "clientCertificate";
     let bytes = 1;
     for (const [key, member] of Object.entries(value)) {
       if (member === undefined) continue;
       const isShared = isCaFilter && (key === "ca" || key === "crl") && isSharedPem(member);
       if (isShared) this.#sharedPems.add(member);
-      bytes += key.length + 4 + (isShared ? digestBytes : this.of(member));
+      bytes += key.length + 4 + (isShared ? digestBytes : this.sizeOf(member));
     }
     return bytes;
   }
 
   /** Lists what a route uses but does not contain: large PEM texts, and the IDs of backend client certificates. */
-  sharedBy({ filters = [], backends }: Routing): string[] {
+  sharedValuesOf({ filters = [], backends }: Routing): string[] {
     const sharedByBackend = ({ tls, filters = [] }: HttpBackend): string[] => [
       ...(tls?.clientCertificate === undefined ? [] : [tls.clientCertificate]),
       ...filters.flatMap(sharedByFilter),
@@ -68,8 +68,8 @@ export class StateSizes {
     return [...filters.flatMap(sharedByFilter), ...backends.flatMap(sharedByBackend)];
   }
 
-  /** The size of a value that `sharedBy` returned. */
+  /** The size of a value that `sharedValuesOf` returned. */
   sizeOfShared(value: string): number {
-    return this.of(this.#certificatesById.get(value) ?? value);
+    return this.sizeOf(this.#certificatesById.get(value) ?? value);
   }
 }

@@ -4,10 +4,10 @@ interface Cost {
   /** The number of steps needed to try every possible match of the node at one position. */
   readonly steps: number;
   /** The number of possible matches. The rest of the pattern is tried once for each match. */
-  readonly ways: number;
+  readonly matchCount: number;
 }
 
-const singleStep: Cost = { steps: 1, ways: 1 };
+const singleStep: Cost = { steps: 1, matchCount: 1 };
 
 /** An upper bound for the steps of a backtracking engine on any input of `length` bytes. */
 export function backtrackingSteps(root: RegexNode, length: number): number {
@@ -32,26 +32,29 @@ function costOf(node: RegexNode, length: number): Cost {
     case "assertion":
       return singleStep;
     case "backreference":
-      return { steps: length, ways: 1 };
+      return { steps: length, matchCount: 1 };
     case "group":
       return costOf(node.body, length);
     case "lookaround":
-      return { steps: costOf(node.body, length).steps, ways: 1 };
+      return { steps: costOf(node.body, length).steps, matchCount: 1 };
     case "sequence":
       return node.items
         .map((item) => costOf(item, length))
-        .reduce((a, b) => ({ steps: a.steps + a.ways * b.steps, ways: a.ways * b.ways }), singleStep);
+        .reduce(
+          (a, b) => ({ steps: a.steps + a.matchCount * b.steps, matchCount: a.matchCount * b.matchCount }),
+          singleStep,
+        );
     case "choice":
       return node.items
         .map((item) => costOf(item, length))
-        .reduce((a, b) => ({ steps: a.steps + b.steps, ways: a.ways + b.ways }));
+        .reduce((a, b) => ({ steps: a.steps + b.steps, matchCount: a.matchCount + b.matchCount }));
     case "repeat": {
       const body = costOf(node.body, length);
       const count = Math.max(node.min, Math.min(node.max, length));
       if (count === 0) return singleStep;
-      if (body.ways === 1) return { steps: count * body.steps, ways: count - node.min + 1 };
-      const ways = 2 * body.ways ** count;
-      return { steps: ways * body.steps, ways };
+      if (body.matchCount === 1) return { steps: count * body.steps, matchCount: count - node.min + 1 };
+      const matchCount = 2 * body.matchCount ** count;
+      return { steps: matchCount * body.steps, matchCount };
     }
   }
 }

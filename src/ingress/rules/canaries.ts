@@ -27,9 +27,9 @@ export class Canaries {
     for (const parsed of ingresses) {
       const { canary } = parsed.settings;
       if (canary === undefined || parsed.isClosed) continue;
-      for (const source of [...parsed.rules, ...parsed.defaults]) {
+      for (const source of [...parsed.rules, ...parsed.defaultBackendRules]) {
         const rule = { ...canary, parsed, source };
-        const owner = owners.isInvited(parsed.namespace, source.host) ? owners.ownerOf(source.host) : undefined;
+        const owner = owners.isSharedWith(parsed.namespace, source.host) ? owners.ownerOf(source.host) : undefined;
         for (const namespace of new Set([parsed.namespace, owner ?? parsed.namespace])) {
           const key = `${namespace} ${locationKey(source)}`;
           const olderIngress = this.#byLocation.get(key)?.parsed;
@@ -44,7 +44,7 @@ export class Canaries {
   }
 
   /** Returns the canary for a rule of `main`. Reports an event for canary annotations that `main` overrides. */
-  of(main: ParsedIngress, rule: Rule): CanaryRule | undefined {
+  findForRule(main: ParsedIngress, rule: Rule): CanaryRule | undefined {
     const canary = this.#byLocation.get(`${main.namespace} ${locationKey(rule)}`);
     if (canary === undefined) return undefined;
     this.#usedRules.add(canary);

@@ -54,7 +54,8 @@ export function listenerHosts(
   for (const { parsed, rule } of rankClaims(({ rules }) => rules)) table.addRule(parsed, rule);
   table.addPathsWithoutSlash();
   for (const parsed of orderedIngresses) table.addWwwRedirects(parsed, ingresses);
-  for (const { parsed, rule } of rankClaims(({ defaults }) => defaults)) table.addDefault(parsed, rule, ingresses);
+  for (const { parsed, rule } of rankClaims(({ defaultBackendRules }) => defaultBackendRules))
+    table.addDefault(parsed, rule, ingresses);
   return ingressHosts([...challenges, ...table.rules, ...table.widenedExactRules], table.defaults, owners);
 }
 
@@ -91,16 +92,16 @@ class ListenerTable {
     const { appRoot } = parsed.settings.redirects;
     if (appRoot === undefined) return;
     for (const host of parsed.hosts) {
-      const rule = [...parsed.rules, ...parsed.defaults].find((candidate) => candidate.host === host);
+      const rule = [...parsed.rules, ...parsed.defaultBackendRules].find((candidate) => candidate.host === host);
       if (rule === undefined) continue;
       const servesRoot = (candidate: Rule) => candidate.host === host && candidate.path === "/";
-      const rival = allIngresses.find(
+      const competitor = allIngresses.find(
         (other) =>
-          !this.#listener.owners.governs(parsed.namespace, other.namespace, host) &&
-          (other.rules.some(servesRoot) || other.defaults.some(servesRoot)),
+          !this.#listener.owners.hostSettingsApply(parsed.namespace, other.namespace, host) &&
+          (other.rules.some(servesRoot) || other.defaultBackendRules.some(servesRoot)),
       );
-      if (rival !== undefined) {
-        const reason = `namespace "${rival.namespace}" serves the path / of ${host || "every host"}`;
+      if (competitor !== undefined) {
+        const reason = `namespace "${competitor.namespace}" serves the path / of ${host || "every host"}`;
         parsed.report("AnnotationIgnored", `app-root has no effect: ${reason}`);
         continue;
       }
@@ -170,7 +171,7 @@ class ListenerTable {
       // Ignore cert-manager's temporary ACME challenge Ingress, which does not really serve the host.
       const takesHost = ({ host, path }: Rule) => host === from && !path.startsWith(challengePath);
       const servingIngress = allIngresses.find(
-        ({ rules, defaults }) => rules.some(takesHost) || defaults.some(takesHost),
+        ({ rules, defaultBackendRules }) => rules.some(takesHost) || defaultBackendRules.some(takesHost),
       );
       const { owners } = this.#listener;
       if (from === undefined) ignore(`it needs a full hostname, not "${to}"`);

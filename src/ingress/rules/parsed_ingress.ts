@@ -25,7 +25,7 @@ export interface ParsedIngress extends AnnotationContext {
   readonly hosts: readonly string[];
   readonly rules: readonly Rule[];
   /** The rules for the default backend: one for each of `hosts`, and one for all other hosts. */
-  readonly defaults: readonly Rule[];
+  readonly defaultBackendRules: readonly Rule[];
 }
 
 export interface Rule {
@@ -68,7 +68,7 @@ export function parseIngress(context: AnnotationContext): ParsedIngress {
     }
   const hosts = [...new Set((spec.rules ?? []).map(({ host = "" }) => host.toLowerCase()))];
   const { defaultBackend } = spec;
-  const defaults = [...new Set([...hosts, ""])].flatMap((host) =>
+  const defaultBackendRules = [...new Set([...hosts, ""])].flatMap((host) =>
     defaultBackend === undefined ? [] : [ruleOf(rules.length, { host, path: "/", type: "Default" }, defaultBackend)],
   );
   // An Ingress that redirects every request may have hosts without paths. Give each such host a rule for the redirect.
@@ -76,8 +76,20 @@ export function parseIngress(context: AnnotationContext): ParsedIngress {
   if (defaultBackend === undefined && settings.redirects.allRequests !== undefined)
     for (const host of hosts)
       if (!rules.some((rule) => rule.host === host))
-        defaults.push(ruleOf(rules.length, { host, path: "/", type: "Default" }, {}));
-  return { ...context, namespace, name, annotations, settings, guards, isClosed, schemes, hosts, rules, defaults };
+        defaultBackendRules.push(ruleOf(rules.length, { host, path: "/", type: "Default" }, {}));
+  return {
+    ...context,
+    namespace,
+    name,
+    annotations,
+    settings,
+    guards,
+    isClosed,
+    schemes,
+    hosts,
+    rules,
+    defaultBackendRules,
+  };
 }
 
 export const withoutTrailingSlash = (path: string) => path.replace(/(?<=.)\/+$/, "");

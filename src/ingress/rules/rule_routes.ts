@@ -95,7 +95,7 @@ function needsHttps({ settings, schemes }: ParsedIngress, { host, path }: Rule, 
 }
 
 function canaryBackends(main: ParsedIngress, rule: Rule, listener: ListenerContext): HttpBackend[] {
-  const canary = listener.canaries.of(main, rule);
+  const canary = listener.canaries.findForRule(main, rule);
   if (canary === undefined) return [];
   const canaryBalancing = canary.parsed.settings.balancing;
   const balancing = canary.isSticky ? { ...canaryBalancing, cookie: main.settings.balancing.cookie } : canaryBalancing;

@@ -49,7 +49,7 @@ export class KubeletMeters {
 
   forget(uid: string): void {
     this.#pendingSinceMs.delete(uid);
-    this.probeResults.forget(({ pod_uid }) => pod_uid === uid);
+    this.probeResults.deleteSeries(({ pod_uid }) => pod_uid === uid);
   }
 
   recordProbe({ namespace, name, uid }: PodIdentity, container: string, probe: string, passed: boolean): void {

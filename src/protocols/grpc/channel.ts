@@ -54,7 +54,7 @@ export function openChannel(options: OpenChannelOptions): GrpcChannel {
 
 /** A call waiting to be sent. The channel either starts it on a connection or fails it. */
 interface Call {
-  readonly isOver: boolean;
+  readonly isEnded: boolean;
   begin(connection: ClientConnection): void;
   fail(error: GrpcCallError): void;
 }
@@ -100,7 +100,7 @@ class Channel implements GrpcChannel {
 
   switchEndpoint(): void {
     if (this.#endpoints.length < 2 || this.#connection === undefined) return;
-    this.#connection.http2.leave("switching to another server");
+    this.#connection.http2.closeGracefully("switching to another server");
     this.#connection = undefined;
     this.#endpointIndex++;
     if (this.#waitingCalls.length > 0) this.#connect();
@@ -132,7 +132,7 @@ class Channel implements GrpcChannel {
   #usableConnection(): ClientConnection | undefined {
     if (this.#connection?.http2.acceptsStreams === false) {
       // The server sent GOAWAY, or the stream IDs are exhausted.
-      this.#connection.http2.leave("no more streams");
+      this.#connection.http2.closeGracefully("no more streams");
       this.#connection = undefined;
     }
     return this.#connection;
@@ -153,7 +153,7 @@ class Channel implements GrpcChannel {
     for (const call of this.#waitingCalls) {
       if (!current.http2.hasStreamCapacity || this.#usableConnection() !== current) break;
       dequeuedCount++;
-      if (!call.isOver) call.begin(current);
+      if (!call.isEnded) call.begin(current);
     }
     this.#waitingCalls.splice(0, dequeuedCount);
   }
@@ -183,7 +183,7 @@ class Channel implements GrpcChannel {
   #attempt(attemptsLeft: number, reasons: readonly string[]): void {
     const endpoint = this.#endpoints[this.#endpointIndex % this.#endpoints.length];
     if (endpoint === undefined || this.#isClosed) return;
-    this.#waitingCalls = this.#waitingCalls.filter((call) => !call.isOver);
+    this.#waitingCalls = this.#waitingCalls.filter((call) => !call.isEnded);
     const { clock, tls, connectTimeoutMs = defaultConnectTimeoutMs } = this.options;
     const onFailure = (reason: string) => {
       this.#stopAttempt = undefined;
@@ -206,14 +206,14 @@ class Channel implements GrpcChannel {
       clock,
       (transport) => {
         const connection = new ClientConnection(this, transport, endpoint, {
-          greeted: () => {
+          onReady: () => {
             settingsTimer?.cancel();
             this.#stopAttempt = undefined;
             this.#backoffMs = 0;
             this.#connections.add(connection);
             this.#connection = connection;
           },
-          refused: onFailure,
+          onConnectFailed: onFailure,
         });
         this.#stopAttempt = () => {
           settingsTimer?.cancel();
@@ -222,7 +222,7 @@ class Channel implements GrpcChannel {
         settingsTimer = clock.schedule(connectTimeoutMs, () =>
           connection.end(`no SETTINGS within ${connectTimeoutMs} ms`),
         );
-        transport.feed(connection.http2);
+        transport.pipeTo(connection.http2);
       },
       onFailure,
     );
@@ -231,7 +231,7 @@ class Channel implements GrpcChannel {
   #failWaiting(error: GrpcCallError): void {
     const waiting = this.#waitingCalls;
     this.#waitingCalls = [];
-    for (const call of waiting) if (!call.isOver) call.fail(error);
+    for (const call of waiting) if (!call.isEnded) call.fail(error);
   }
 }
 
@@ -251,20 +251,20 @@ class ClientConnection implements Http2ConnectionOwner {
   lastOkTrailers: HeaderList | undefined;
   readonly #endpoint: Endpoint;
   /**
-   * `greeted` is called when the server's first SETTINGS frame arrives. `refused` is called if the connection closes
+   * `onReady` is called when the server's first SETTINGS frame arrives. `onConnectFailed` is called if the connection closes
    * before that.
    */
-  readonly #callbacks: { greeted(): void; refused(reason: string): void };
+  readonly #callbacks: { onReady(): void; onConnectFailed(reason: string): void };
   readonly #headerBlocks = new Map<string, Uint8Array>();
   #hasReceivedSettings = false;
-  #keepAlive: Timer | undefined;
-  #quietTicks = 0;
+  #keepAliveTimer: Timer | undefined;
+  #silentTicks = 0;
 
   constructor(
     channel: Channel,
     transport: ConstructorParameters<typeof Http2Connection>[0],
     endpoint: Endpoint,
-    callbacks: { greeted(): void; refused(reason: string): void },
+    callbacks: { onReady(): void; onConnectFailed(reason: string): void },
   ) {
     this.channel = channel;
     this.#endpoint = endpoint;
@@ -295,20 +295,20 @@ class ClientConnection implements Http2ConnectionOwner {
     if (!this.#hasReceivedSettings) {
       if (!this.http2.hasPeerSettings) return;
       this.#hasReceivedSettings = true;
-      this.#callbacks.greeted();
+      this.#callbacks.onReady();
     }
     this.channel.changed(this);
   }
 
   ended(reason: string, isFault: boolean): void {
-    this.#keepAlive?.cancel();
+    this.#keepAliveTimer?.cancel();
     if (isFault)
       this.channel.options.log.warn("closed a gRPC connection after an error", {
         endpoint: this.#endpoint.url,
         reason,
       });
     if (this.#hasReceivedSettings) this.channel.ended(this);
-    else this.#callbacks.refused(reason);
+    else this.#callbacks.onConnectFailed(reason);
   }
 
   /** Returns a request's encoded header block, from a cache if possible. */
@@ -339,10 +339,10 @@ class ClientConnection implements Http2ConnectionOwner {
   }
 
   /** Starts the keepalive timer, which pings a silent server while calls are open. */
-  keepAlive(): void {
-    if (this.#keepAlive !== undefined) return;
+  startKeepAlive(): void {
+    if (this.#keepAliveTimer !== undefined) return;
     this.http2.takeActivityFlag();
-    this.#quietTicks = 0;
+    this.#silentTicks = 0;
     this.#tick();
   }
 
@@ -355,15 +355,15 @@ class ClientConnection implements Http2ConnectionOwner {
     const tickMs = Math.min(keepAliveMs, keepAliveTimeoutMs);
     const pingAfterTicks = Math.ceil(keepAliveMs / tickMs);
     const closeAfterTicks = pingAfterTicks + Math.ceil(keepAliveTimeoutMs / tickMs);
-    this.#keepAlive = clock.schedule(tickMs, () => {
-      this.#keepAlive = undefined;
-      if (this.http2.isOver || this.http2.size === 0) return;
-      this.#quietTicks = this.http2.takeActivityFlag() ? 0 : this.#quietTicks + 1;
-      if (this.#quietTicks >= closeAfterTicks) {
+    this.#keepAliveTimer = clock.schedule(tickMs, () => {
+      this.#keepAliveTimer = undefined;
+      if (this.http2.isClosed || this.http2.streamCount === 0) return;
+      this.#silentTicks = this.http2.takeActivityFlag() ? 0 : this.#silentTicks + 1;
+      if (this.#silentTicks >= closeAfterTicks) {
         this.end(`silent for ${keepAliveMs + keepAliveTimeoutMs} ms`);
         return;
       }
-      if (this.#quietTicks === pingAfterTicks) this.http2.ping();
+      if (this.#silentTicks === pingAfterTicks) this.http2.ping();
       this.#tick();
     });
   }
@@ -371,10 +371,10 @@ class ClientConnection implements Http2ConnectionOwner {
 
 /** The base class of calls. It parses the response on a stream. */
 abstract class ResponseReader implements Call, StreamOwner {
-  isOver = false;
+  isEnded = false;
   protected readonly channel: Channel;
   protected readonly path: string;
-  protected link: ClientConnection | undefined;
+  protected connection: ClientConnection | undefined;
   protected stream: Http2Stream | undefined;
   #hasHeaders = false;
   #reader: MessageReader | undefined;
@@ -390,17 +390,17 @@ abstract class ResponseReader implements Call, StreamOwner {
   protected abstract onEnd(error: GrpcError | undefined): void;
 
   headers(headers: HeaderList, isEnd: boolean): void {
-    if (this.isOver || this.link === undefined) return;
+    if (this.isEnded || this.connection === undefined) return;
     if (isEnd) {
-      if (headers === this.link.lastOkTrailers) this.#finish(undefined);
+      if (headers === this.connection.lastOkTrailers) this.#finish(undefined);
       else this.#trailers(headers);
     } else if (this.#hasHeaders) this.#failMalformed("it has duplicate headers");
-    else if (headers === this.link.lastValidHeaders) this.#hasHeaders = true;
+    else if (headers === this.connection.lastValidHeaders) this.#hasHeaders = true;
     else this.#firstHeaders(headers);
   }
 
   data(bytes: Uint8Array, from: number, to: number, isEnd: boolean): void {
-    if (this.isOver) return;
+    if (this.isEnded) return;
     if (!this.#hasHeaders) {
       this.#failMalformed("it has no headers");
       return;
@@ -417,7 +417,7 @@ abstract class ResponseReader implements Call, StreamOwner {
         this.#reader ??= new MessageReader(maxResponseBytes, budget, maxPreallocatedBytes);
         this.#reader.read(bytes, from, to, (message) => {
           this.message(message);
-          return !this.isOver;
+          return !this.isEnded;
         });
       }
     } catch (error) {
@@ -428,33 +428,33 @@ abstract class ResponseReader implements Call, StreamOwner {
       );
       return;
     }
-    if (isEnd && !this.isOver) this.#failMalformed("it ends without a status");
+    if (isEnd && !this.isEnded) this.#failMalformed("it ends without a status");
   }
 
-  closed(code: number, reason: string, wasSeen: boolean): void {
-    if (this.isOver) return;
-    const isLost = this.link?.http2.isOver === true || !wasSeen;
-    this.#end(new GrpcCallError(isLost ? grpcCodes.unavailable : codeOfReset(code), reason, { sent: wasSeen }));
+  closed(code: number, reason: string, mayBeProcessed: boolean): void {
+    if (this.isEnded) return;
+    const isLost = this.connection?.http2.isClosed === true || !mayBeProcessed;
+    this.#end(new GrpcCallError(isLost ? grpcCodes.unavailable : codeOfReset(code), reason, { sent: mayBeProcessed }));
   }
 
   writable(): void {}
 
   fail(error: GrpcCallError): void {
-    if (!this.isOver) this.#end(error);
+    if (!this.isEnded) this.#end(error);
   }
 
   /** Fails the call and cancels its stream on the server. */
   protected abandon(error: GrpcError): void {
-    if (this.isOver) return;
-    const { link, stream } = this;
+    if (this.isEnded) return;
+    const { connection, stream } = this;
     const { code, message } = error;
     this.#end(new GrpcCallError(code, message, { sent: stream !== undefined, cause: error.cause }));
-    if (link !== undefined && stream !== undefined) link.http2.reset(stream, errorCode.cancel);
+    if (connection !== undefined && stream !== undefined) connection.http2.reset(stream, errorCode.cancel);
   }
 
   /** Marks the call as finished and releases its resources. */
   protected settle(): void {
-    this.isOver = true;
+    this.isEnded = true;
     this.#reader?.drop();
   }
 
@@ -474,9 +474,10 @@ abstract class ResponseReader implements Call, StreamOwner {
       this.#failMalformed("it ends in the middle of a message");
       return;
     }
-    const { link, stream } = this;
+    const { connection, stream } = this;
     this.#end(error);
-    if (link !== undefined && stream !== undefined && !stream.localEnded) link.http2.reset(stream, errorCode.noError);
+    if (connection !== undefined && stream !== undefined && !stream.localEnded)
+      connection.http2.reset(stream, errorCode.noError);
   }
 
   #failMalformed(description: string): void {
@@ -493,7 +494,7 @@ abstract class ResponseReader implements Call, StreamOwner {
       this.abandon(notGrpcError(this.path, status, type));
       return;
     }
-    if (this.link !== undefined) this.link.lastValidHeaders = headers;
+    if (this.connection !== undefined) this.connection.lastValidHeaders = headers;
     this.#hasHeaders = true;
   }
 
@@ -504,7 +505,7 @@ abstract class ResponseReader implements Call, StreamOwner {
       return;
     }
     if (status === "0") {
-      if (this.link !== undefined) this.link.lastOkTrailers = headers;
+      if (this.connection !== undefined) this.connection.lastOkTrailers = headers;
       this.#finish(undefined);
       return;
     }
@@ -553,9 +554,9 @@ class UnaryCall extends ResponseReader implements CallWithDeadline {
   }
 
   override begin(connection: ClientConnection): void {
-    this.link = connection;
+    this.connection = connection;
     this.stream = connection.http2.request(this, connection.headerBlock(this.path, this.#timeoutMs), this.#request);
-    connection.keepAlive();
+    connection.startKeepAlive();
   }
 
   expired(): void {
@@ -569,7 +570,7 @@ class UnaryCall extends ResponseReader implements CallWithDeadline {
 
   protected override settle(): void {
     super.settle();
-    if (this.#timeoutMs !== undefined) this.channel.deadlines.forget(this);
+    if (this.#timeoutMs !== undefined) this.channel.deadlines.unwatch(this);
   }
 
   protected override onEnd(error: GrpcError | undefined): void {
@@ -591,27 +592,27 @@ class StreamCall extends ResponseReader implements ClientStream {
   }
 
   override begin(connection: ClientConnection): void {
-    this.link = connection;
+    this.connection = connection;
     this.stream = connection.http2.open(
       this,
       connection.headerBlock(this.path, undefined, this.channel.options.streamHeaders),
     );
-    connection.keepAlive();
+    connection.startKeepAlive();
     for (const message of this.#queuedMessages) connection.http2.sendMessage(this.stream, message);
     this.#queuedMessages = [];
     if (this.#isHalfClosed) connection.http2.finish(this.stream, "end");
   }
 
   send(message: Uint8Array): void {
-    if (this.isOver || this.#isHalfClosed) return;
+    if (this.isEnded || this.#isHalfClosed) return;
     if (this.stream === undefined) this.#queuedMessages.push(message);
-    else this.link?.http2.sendMessage(this.stream, message);
+    else this.connection?.http2.sendMessage(this.stream, message);
   }
 
   halfClose(): void {
-    if (this.isOver || this.#isHalfClosed) return;
+    if (this.isEnded || this.#isHalfClosed) return;
     this.#isHalfClosed = true;
-    if (this.stream !== undefined) this.link?.http2.finish(this.stream, "end");
+    if (this.stream !== undefined) this.connection?.http2.finish(this.stream, "end");
   }
 
   cancel(): void {

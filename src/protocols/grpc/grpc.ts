@@ -139,7 +139,7 @@ export interface ServeGrpcOptions {
    */
   readonly maxConcurrentCalls?: number;
   /** The status message for streams that are ended by shutdown. Default "The server is shutting down". */
-  readonly stopText?: string;
+  readonly shutdownMessage?: string;
   readonly log: Log;
   readonly clock: Clock;
 }
@@ -149,14 +149,14 @@ export interface GrpcServerTls {
   readonly key: string;
   readonly clientCa: string;
   /** Whether a client with a valid certificate may connect, based on its common name. By default, all may. */
-  readonly admits?: (commonName: string) => boolean;
+  readonly isClientAllowed?: (commonName: string) => boolean;
 }
 
 export interface GrpcServer {
   /** The TCP port that the server listens on, or 0 for a Unix socket. */
   readonly port: number;
   /**
-   * Sets the TLS configuration for new connections, and closes the connections of clients that `admits` now rejects.
+   * Sets the TLS configuration for new connections, and closes the connections of clients that `isClientAllowed` now rejects.
    */
   setTls(tls: GrpcServerTls): void;
   /**

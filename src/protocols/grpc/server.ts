@@ -113,7 +113,7 @@ class Server implements GrpcServer {
     const { clock } = this.#shared.options;
     this.#ticker?.cancel();
     this.#listener.stop();
-    for (const connection of [...this.#connections]) connection.leave();
+    for (const connection of [...this.#connections]) connection.shutDownGracefully();
     const graceTimer = clock.schedule(graceMs, () => {
       for (const connection of [...this.#connections])
         connection.http2.end(errorCode.noError, "the server is shutting down");
@@ -219,8 +219,8 @@ class ServerConnection implements Http2ConnectionOwner {
   }
 
   /** Starts a graceful shutdown of the connection: sends GOAWAY and ends all streaming calls. */
-  leave(): void {
-    this.http2.leave("the server is shutting down");
+  shutDownGracefully(): void {
+    this.http2.closeGracefully("the server is shutting down");
     for (const call of [...this.calls]) call.stop();
   }
 
@@ -294,7 +294,7 @@ abstract class ServerCall implements StreamOwner, CallWithDeadline {
   deadlineMs = 0;
   protected readonly connection: ServerConnection;
   protected readonly stream: Http2Stream;
-  protected isOver = false;
+  protected isEnded = false;
   protected readonly path: string;
   readonly #headers: HeaderList;
   readonly #timeoutMs: number | undefined;
@@ -328,7 +328,7 @@ abstract class ServerCall implements StreamOwner, CallWithDeadline {
   protected abstract fail(error: GrpcError): void;
 
   data(bytes: Uint8Array, from: number, to: number, isEnd: boolean): void {
-    if (this.isOver) return;
+    if (this.isEnded) return;
     const { maxRequestBytes, budget } = this.connection.shared;
     try {
       if (
@@ -341,10 +341,10 @@ abstract class ServerCall implements StreamOwner, CallWithDeadline {
         this.#reader ??= new MessageReader(maxRequestBytes, budget);
         this.#reader.read(bytes, from, to, (message) => {
           this.message(message);
-          return !this.isOver;
+          return !this.isEnded;
         });
       }
-      if (!isEnd || this.isOver) return;
+      if (!isEnd || this.isEnded) return;
       if (this.#reader?.hasPartialMessage)
         throw new GrpcError(grpcCodes.internal, "The request ends in the middle of a message");
       this.halfClosed();
@@ -360,13 +360,13 @@ abstract class ServerCall implements StreamOwner, CallWithDeadline {
   }
 
   closed(): void {
-    if (!this.isOver) this.#cancel();
+    if (!this.isEnded) this.#cancel();
   }
 
   writable(): void {}
 
   expired(): void {
-    if (this.isOver) return;
+    if (this.isEnded) return;
     this.fail(new GrpcError(grpcCodes.deadlineExceeded, "The call's deadline was exceeded"));
     this.notifyCancelled();
   }
@@ -385,9 +385,9 @@ abstract class ServerCall implements StreamOwner, CallWithDeadline {
 
   /** Marks the call as ended. Nothing is sent or delivered afterwards. */
   protected settle(): void {
-    this.isOver = true;
+    this.isEnded = true;
     this.#reader?.drop();
-    if (this.#timeoutMs !== undefined) this.connection.shared.deadlines.forget(this);
+    if (this.#timeoutMs !== undefined) this.connection.shared.deadlines.unwatch(this);
   }
 
   #cancel(): void {
@@ -464,8 +464,8 @@ class UnaryServerCall extends ServerCall implements UnaryCall {
   /** Records that the handler has finished. Returns whether the call is still open and needs a response. */
   #finishHandler(): boolean {
     this.#isRunning = false;
-    if (this.isOver) this.connection.http2.lingeringStreams--;
-    return !this.isOver;
+    if (this.isEnded) this.connection.http2.lingeringStreams--;
+    return !this.isEnded;
   }
 }
 
@@ -492,30 +492,30 @@ class StreamCall extends ServerCall implements ServerStream {
 
   /** Ends the call because the server is shutting down. */
   stop(): void {
-    if (this.isOver) return;
-    const { stopText = "The server is shutting down" } = this.connection.shared.options;
-    this.fail(new GrpcError(grpcCodes.unavailable, stopText));
+    if (this.isEnded) return;
+    const { shutdownMessage = "The server is shutting down" } = this.connection.shared.options;
+    this.fail(new GrpcError(grpcCodes.unavailable, shutdownMessage));
     this.notifyCancelled();
   }
 
   get queuedBytes(): number {
-    return this.isOver ? 0 : this.stream.queuedBytes;
+    return this.isEnded ? 0 : this.stream.queuedBytes;
   }
 
   send(message: Uint8Array): boolean {
-    if (this.isOver) return true;
+    if (this.isEnded) return true;
     this.#sendHeaders();
     this.connection.http2.sendMessage(this.stream, message);
     return this.stream.queuedBytes <= highWaterBytes;
   }
 
   drained(): Promise<void> {
-    if (this.isOver || !this.stream.isBackpressured) return Promise.resolve();
+    if (this.isEnded || !this.stream.isBackpressured) return Promise.resolve();
     return new Promise((resolve) => this.#drainWaiters.push(resolve));
   }
 
   end(error?: GrpcError): void {
-    if (this.isOver) return;
+    if (this.isEnded) return;
     this.settle();
     const { http2 } = this.connection;
     if (error === undefined) this.#sendHeaders();

@@ -37,20 +37,20 @@ export class Listener {
   readonly #setContext: ((tls: GrpcServerTls) => void) | undefined;
   readonly #sockets = new Set<Socket>();
   /** Connections whose protocol is not known yet, by `handshakeKey`. */
-  readonly #handshakes = new Map<string | Socket, { readonly socket: Socket; readonly limit: Timer }>();
+  readonly #handshakes = new Map<string | Socket, { readonly socket: Socket; readonly timer: Timer }>();
   readonly #http1 = createHttpServer();
   /** The HTTP/1.1 connections, with the number of requests in flight on each. */
   readonly #requestCounts = new Map<Socket, number>();
   /** The common names of the clients' certificates. */
   readonly #clientNames = new WeakMap<Socket, string>();
-  #isClientAllowed: GrpcServerTls["admits"];
+  #isClientAllowed: GrpcServerTls["isClientAllowed"];
   #onAllClosed: (() => void) | undefined;
   #isClosing = false;
 
   constructor(options: ListenerOptions) {
     this.#options = options;
     const { tls, http1 } = options;
-    this.#isClientAllowed = tls?.admits;
+    this.#isClientAllowed = tls?.isClientAllowed;
     if (tls === undefined) {
       this.#server = createTcpServer((socket) => {
         this.#beginHandshake(socket);
@@ -104,7 +104,7 @@ export class Listener {
   setTls(tls: GrpcServerTls): void {
     if (this.#setContext === undefined) throw new Error("Cannot set a certificate: this listener does not use TLS");
     this.#setContext(tls);
-    this.#isClientAllowed = tls.admits;
+    this.#isClientAllowed = tls.isClientAllowed;
     for (const socket of this.#sockets) if (!this.#isAdmitted(socket)) socket.destroy();
   }
 
@@ -146,7 +146,7 @@ export class Listener {
   #beginHandshake(socket: Socket): void {
     const key = handshakeKey(socket);
     const timeoutTimer = this.#options.clock.schedule(handshakeTimeoutMs, () => socket.destroy());
-    this.#handshakes.set(key, { socket, limit: timeoutTimer });
+    this.#handshakes.set(key, { socket, timer: timeoutTimer });
     socket.on("error", () => socket.destroy());
     socket.once("close", () => {
       timeoutTimer.cancel();
@@ -160,7 +160,7 @@ export class Listener {
 
   #endHandshake(socket: Socket): void {
     const key = handshakeKey(socket);
-    this.#handshakes.get(key)?.limit.cancel();
+    this.#handshakes.get(key)?.timer.cancel();
     this.#handshakes.delete(key);
   }
 
@@ -205,7 +205,7 @@ export class Listener {
     socket.setNoDelay(true);
     socket.setKeepAlive(true, kernelKeepAliveMs);
     const bytes = new SocketDuplex(socket, this.#options.clock);
-    bytes.feed(this.#options.accept(bytes), firstBytes);
+    bytes.pipeTo(this.#options.accept(bytes), firstBytes);
   }
 
   #useHttp1(socket: Socket, firstBytes: Uint8Array | undefined): void {
@@ -263,13 +263,13 @@ export interface Endpoint {
   readonly isSecure: boolean;
   /** The `:authority` of requests. */
   readonly authority: string;
-  readonly to: { readonly host: string; readonly port: number } | { readonly path: string };
+  readonly address: { readonly host: string; readonly port: number } | { readonly path: string };
 }
 
 export function parseEndpoint(url: string): Endpoint {
   // gRPC clients use "localhost" as the authority for a Unix socket.
   if (/^unix:\/\/\/./.test(url))
-    return { url, isSecure: false, authority: "localhost", to: { path: url.slice("unix://".length) } };
+    return { url, isSecure: false, authority: "localhost", address: { path: url.slice("unix://".length) } };
   const parsed = URL.canParse(url) ? new URL(url) : undefined;
   const match = /^(https?):\/\/(?:\[([0-9a-fA-F:.]+)\]|([^/:@[\]]+)):(\d{1,5})\/?$/.exec(url);
   const host = match?.[2] ?? match?.[3];
@@ -277,12 +277,12 @@ export function parseEndpoint(url: string): Endpoint {
     throw new Error(`Cannot use the endpoint "${url}": it should look like https://host:2379 or https://[::1]:2379`);
   const port = Number(match[4]);
   const authority = host.includes(":") ? `[${host}]:${port}` : `${host}:${port}`;
-  return { url, isSecure: match[1] === "https", authority, to: { host, port } };
+  return { url, isSecure: match[1] === "https", authority, address: { host, port } };
 }
 
-function connect({ isSecure, to }: Endpoint, tls: OpenChannelOptions["tls"]): Socket {
-  if ("path" in to) return connectUnix(to.path);
-  const { host, port } = to;
+function connect({ isSecure, address }: Endpoint, tls: OpenChannelOptions["tls"]): Socket {
+  if ("path" in address) return connectUnix(address.path);
+  const { host, port } = address;
   if (!isSecure) return connectTcp({ host, port });
   const serverName = tls?.serverName ?? (isIP(host) === 0 ? host : undefined);
   return connectTls({
@@ -333,7 +333,7 @@ export function connectSocket(
       return;
     }
     stopWatching();
-    if ("port" in endpoint.to) {
+    if ("port" in endpoint.address) {
       socket.setNoDelay(true);
       socket.setKeepAlive(true, kernelKeepAliveMs);
     }

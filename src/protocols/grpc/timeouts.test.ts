@@ -49,7 +49,7 @@ test("expires tracked calls on time using a single timer", () => {
   };
   for (const ms of [5000, 100, 3000, 101, 102]) watch(ms);
   const forgotten = watch(50);
-  deadlines.forget(forgotten);
+  deadlines.unwatch(forgotten);
   expect(clock.timers.size).toBe(1);
   clock.advance(10_000);
   expect(expired.map(([deadline]) => deadline)).toEqual([100, 101, 102, 3000, 5000]);

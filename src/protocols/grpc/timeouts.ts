@@ -48,7 +48,7 @@ export class Deadlines {
     if (call.deadlineMs < this.#firesAt - granularityMs || this.#timer === undefined) this.#arm(call.deadlineMs);
   }
 
-  forget(call: CallWithDeadline): void {
+  unwatch(call: CallWithDeadline): void {
     this.#watched.delete(call);
   }
 

@@ -70,7 +70,7 @@ test("a server responds to a complete request with data and trailers", () => {
   expect(wire.framesOfType(data)[0]?.payload.toString()).toBe("ab");
   expect(wire.framesOfType(headers).map(headersOf)).toEqual([["grpc-status: 0"]]);
   expect(wire.framesOfType(headers)[0]?.flags).toBe(endStream | endHeaders);
-  expect(connection.size).toBe(0);
+  expect(connection.streamCount).toBe(0);
   expect(wire.resets().size).toBe(0);
 });
 
@@ -203,7 +203,7 @@ describe("a connection error causes GOAWAY", () => {
     receive(...frames);
     expect(wire.goaway).toBe(code);
     expect(wire.isEnded).toBe(true);
-    expect(connection.isOver).toBe(true);
+    expect(connection.isClosed).toBe(true);
     expect(owner.closeReasons).toHaveLength(1);
     expect(owner.closeReasons[0]).toStartWith("fault: ");
     for (const { id } of owner.streams) expect(owner.lines.at(-1)).toBe(`${id} closed ${code} true`);
@@ -442,7 +442,7 @@ describe("flow control", () => {
   });
 
   test("unread data keeps the windows closed until it is read or its stream ends", () => {
-    const limits = { isPaced: true, streamWindowBytes: 100_000, connectionWindowBytes: 100_000 };
+    const limits = { usesManualFlowControl: true, streamWindowBytes: 100_000, connectionWindowBytes: 100_000 };
     const { receive, wire, owner, connection, ticks } = connectedServer(limits);
     owner.isEcho = false;
     receive(openingFrame(1), openingFrame(3));
@@ -508,7 +508,7 @@ describe("shutdown", () => {
   test("after GOAWAY, a server finishes its open streams and ignores new ones", () => {
     const { receive, wire, owner, connection } = connectedServer();
     receive(openingFrame(1));
-    connection.leave("over");
+    connection.closeGracefully("over");
     receive(openingFrame(3), frame(data, endStream, 3, Buffer.from("x")));
     expect(wire.framesOfType(goaway).map(({ payload }) => readUint32(payload, 0))).toEqual([1]);
     expect(owner.lines).toEqual(["1 opened 6"]);
@@ -672,9 +672,9 @@ test("a client and a server interoperate with any windows and any split of the b
         for (const { sent, received, hasStatus, stream } of results) {
           expect(received).toBe(sent);
           expect(hasStatus).toBe(true);
-          expect(stream?.isOver).toBe(true);
+          expect(stream?.isClosed).toBe(true);
         }
-        expect([client.size, server.size]).toEqual([0, 0]);
+        expect([client.streamCount, server.streamCount]).toEqual([0, 0]);
       },
     ),
     { numRuns: 60 },
@@ -787,10 +787,10 @@ describe("arbitrary bytes", () => {
             connection.receive(Uint8Array.from(bytes.subarray(at, at + chunkSize)));
           ticks.run();
           expect(wire.bytesWritten).toBeLessThan(1000 + 4 * bytes.length + 40 * frames.length);
-          expect(owner.closeReasons.length).toBe(connection.isOver ? 1 : 0);
+          expect(owner.closeReasons.length).toBe(connection.isClosed ? 1 : 0);
           for (const ending of owner.closeReasons) expect(ending).not.toContain("internal error:");
           connection.lost("the end");
-          expect(connection.size).toBe(0);
+          expect(connection.streamCount).toBe(0);
         },
       ),
       { numRuns: 500 },

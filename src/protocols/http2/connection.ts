@@ -69,9 +69,9 @@ export interface Http2Options {
    * If true, received data counts against the flow-control windows until the stream's owner calls `markRead`.
    * Otherwise, data is treated as read as soon as it arrives.
    */
-  readonly isPaced?: boolean;
+  readonly usesManualFlowControl?: boolean;
   /** The limit on the transport's write buffer. Above it, outgoing data is queued in its stream instead. */
-  readonly transportBytes?: number;
+  readonly maxTransportBytes?: number;
   /** The maximum size of a request's or response's headers. Applies to both the encoded and the decoded size. */
   readonly maxHeaderListBytes?: number;
   /**
@@ -105,8 +105,8 @@ export interface StreamOwner {
   headers(headers: HeaderList, isEnd: boolean): void;
   /** Delivers received data: the range `from` to `to` of `bytes`. It may be only part of a message. */
   data(bytes: Uint8Array, from: number, to: number, isEnd: boolean): void;
-  /** The stream was aborted. `wasSeen` is true if the peer may have processed it. No further events follow. */
-  closed(code: number, reason: string, wasSeen: boolean): void;
+  /** The stream was aborted. `mayBeProcessed` is true if the peer may have processed it. No further events follow. */
+  closed(code: number, reason: string, mayBeProcessed: boolean): void;
   /** Backpressure has ended, so the owner may send again. */
   writable(): void;
 }
@@ -173,14 +173,14 @@ export class Http2Stream {
   receiveWindow: number;
   localEnded = false;
   remoteEnded = false;
-  isOver = false;
+  isClosed = false;
   /** The queued output. */
   queue: Uint8Array[] | undefined;
   /** The offset of the first unsent byte in the first buffer of `queue`. */
   queueOffset = 0;
   queuedBytes = 0;
   /** What to send after the queued output: a trailers block, or "end" for a plain END_STREAM. */
-  last: Uint8Array | "end" | undefined;
+  pendingEnd: Uint8Array | "end" | undefined;
   /** True while the owner should stop sending and wait for `writable`. */
   isBackpressured = false;
   /**
@@ -188,7 +188,7 @@ export class Http2Stream {
    * has no such header.
    */
   expectedBytes: number | undefined;
-  /** Bytes received but not yet read. Used only with `isPaced`. */
+  /** Bytes received but not yet read. Used only with `usesManualFlowControl`. */
   unreadBytes = 0;
   /** Called once, when all output has been sent or discarded. */
   onSent: (() => void) | undefined;
@@ -223,10 +223,10 @@ export class Http2Connection implements FrameSink, HeaderSink {
   readonly #maxStreams: number;
   readonly #streamWindow: number;
   readonly #connectionWindow: number;
-  readonly #transportBytes: number;
+  readonly #maxTransportBytes: number;
   readonly #maxHeaderListBytes: number;
-  readonly #controlFrames: TokenBucket;
-  readonly #resets: TokenBucket;
+  readonly #controlFrameLimiter: TokenBucket;
+  readonly #resetLimiter: TokenBucket;
   readonly #closedStreams = new ClosedStreams();
   #hasTooManyResets = false;
 
@@ -250,12 +250,12 @@ export class Http2Connection implements FrameSink, HeaderSink {
 
   /** True once either side has sent GOAWAY. No new streams are accepted after that. */
   #isGoingAway = false;
-  #isOver = false;
+  #isClosed = false;
   #isPaused = false;
   #hasReceived = false;
 
   /** The stream ID of the header block that is being received, or 0 if there is none. */
-  #blockStream = 0;
+  #blockStreamId = 0;
   /** Whether that header block has END_STREAM. */
   #blockIsEnd = false;
   #block: Uint8Array[] = [];
@@ -288,11 +288,11 @@ export class Http2Connection implements FrameSink, HeaderSink {
     // The connection window cannot be smaller than the default (RFC 9113, 6.9.2).
     this.#connectionWindow = Math.max(defaultWindowBytes, options.connectionWindowBytes ?? connectionWindowBytes);
     this.#receiveWindow = this.#connectionWindow;
-    this.#transportBytes = options.transportBytes ?? defaultTransportBytes;
+    this.#maxTransportBytes = options.maxTransportBytes ?? defaultTransportBytes;
     this.#maxHeaderListBytes = options.maxHeaderListBytes ?? defaultHeaderListBytes;
     const now = options.monotonicMs;
-    this.#controlFrames = new TokenBucket(controlFrameBurst, controlFramesPerSecond, now);
-    this.#resets = new TokenBucket(this.#maxStreams, resetsPerSecond, now);
+    this.#controlFrameLimiter = new TokenBucket(controlFrameBurst, controlFramesPerSecond, now);
+    this.#resetLimiter = new TokenBucket(this.#maxStreams, resetsPerSecond, now);
     this.#sendPreface();
   }
 
@@ -318,7 +318,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
   }
 
   /** The number of open streams. */
-  get size(): number {
+  get streamCount(): number {
     return this.#streams.size;
   }
 
@@ -327,13 +327,13 @@ export class Http2Connection implements FrameSink, HeaderSink {
     return this.#queuedBytes + this.#outBytes + this.#transport.bufferedAmount + this.#unreadBytes;
   }
 
-  get isOver(): boolean {
-    return this.#isOver;
+  get isClosed(): boolean {
+    return this.#isClosed;
   }
 
   /** Whether new streams can be opened. Once false, it stays false. */
   get acceptsStreams(): boolean {
-    return !this.#isGoingAway && !this.#isOver && this.#lastClientStreamId + 2 < maxStreamId;
+    return !this.#isGoingAway && !this.#isClosed && this.#lastClientStreamId + 2 < maxStreamId;
   }
 
   /** Client: whether the server's concurrency limit allows another stream. */
@@ -356,7 +356,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
   // Events from the transport
 
   receive(chunk: Uint8Array): void {
-    if (this.#isOver) return;
+    if (this.#isClosed) return;
     this.#hasReceived = true;
     try {
       const from = this.#prefaceBytes < preface.length ? this.#readPreface(chunk) : 0;
@@ -366,14 +366,14 @@ export class Http2Connection implements FrameSink, HeaderSink {
       else if (error instanceof HpackError) this.#fail(errorCode.compressionError, error.message);
       else this.#fail(errorCode.internalError, `internal error: ${String(error)}`);
     }
-    if (!this.#isServer || this.#isPaused || this.#isOver || this.#transport.bufferedAmount < pauseBytes) return;
+    if (!this.#isServer || this.#isPaused || this.#isClosed || this.#transport.bufferedAmount < pauseBytes) return;
     this.#isPaused = true;
     this.#transport.pause();
   }
 
   /** The transport's write buffer is low again. */
   drained(): void {
-    if (this.#isPaused && !this.#isOver) {
+    if (this.#isPaused && !this.#isClosed) {
       this.#isPaused = false;
       this.#transport.resume();
     }
@@ -395,15 +395,15 @@ export class Http2Connection implements FrameSink, HeaderSink {
 
   /**
    * Server: starts a graceful shutdown with a GOAWAY that still allows the requests in flight (RFC 9113, 6.8). Call
-   * `leave` once the client has had time to receive it.
+   * `closeGracefully` once the client has had time to receive it.
    */
   announceShutdown(reason: string): void {
-    if (!this.#isGoingAway && !this.#isOver) this.#writeGoaway(errorCode.noError, reason, maxStreamId);
+    if (!this.#isGoingAway && !this.#isClosed) this.#writeGoaway(errorCode.noError, reason, maxStreamId);
   }
 
   /** Sends GOAWAY. Open streams continue, and the connection closes after the last one. */
-  leave(reason: string): void {
-    if (this.#isGoingAway || this.#isOver) return;
+  closeGracefully(reason: string): void {
+    if (this.#isGoingAway || this.#isClosed) return;
     this.#isGoingAway = true;
     this.#writeGoaway(errorCode.noError, reason);
     this.#endIfEmpty();
@@ -411,7 +411,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
 
   /** Closes the connection and all its streams immediately. */
   end(code: number, reason: string): void {
-    if (this.#isOver) return;
+    if (this.#isClosed) return;
     this.#writeGoaway(code, reason);
     this.#finish(code, reason, false);
   }
@@ -438,19 +438,19 @@ export class Http2Connection implements FrameSink, HeaderSink {
   }
 
   sendHeaders(stream: Http2Stream, headers: Uint8Array): void {
-    if (!stream.isOver && !stream.localEnded) this.#writeHeadersFrame(stream.id, headers, 0);
+    if (!stream.isClosed && !stream.localEnded) this.#writeHeadersFrame(stream.id, headers, 0);
   }
 
   /** Sends data. The connection takes ownership of the bytes. */
   send(stream: Http2Stream, bytes: Uint8Array): void {
-    if (stream.isOver || stream.localEnded || stream.last !== undefined || bytes.length === 0) return;
+    if (stream.isClosed || stream.localEnded || stream.pendingEnd !== undefined || bytes.length === 0) return;
     if (this.#canSendNow(stream, bytes.length)) this.#writeDataFrame(stream, 0, bytes, 0);
     else this.#enqueue(stream, bytes);
   }
 
   /** Like `send`, but adds gRPC's message prefix without an extra copy. */
   sendMessage(stream: Http2Stream, message: Uint8Array): void {
-    if (stream.isOver || stream.localEnded || stream.last !== undefined) return;
+    if (stream.isClosed || stream.localEnded || stream.pendingEnd !== undefined) return;
     if (this.#canSendNow(stream, messagePrefixBytes + message.length)) {
       this.#writeDataFrame(stream, messagePrefixBytes, message, 0);
       return;
@@ -478,14 +478,14 @@ export class Http2Connection implements FrameSink, HeaderSink {
 
   /** Ends this side of a stream after its queued data, with or without trailers. */
   finish(stream: Http2Stream, last: Uint8Array | "end"): void {
-    if (stream.isOver || stream.localEnded || stream.last !== undefined) return;
-    stream.last = last;
+    if (stream.isClosed || stream.localEnded || stream.pendingEnd !== undefined) return;
+    stream.pendingEnd = last;
     if (stream.queuedBytes === 0) this.#sendLast(stream);
   }
 
   /** Server: sends a unary gRPC response, which is headers, one message and trailers. */
   respondUnary(stream: Http2Stream, headers: Uint8Array, message: Uint8Array, trailers: Uint8Array): void {
-    if (stream.isOver || stream.localEnded) return;
+    if (stream.isClosed || stream.localEnded) return;
     this.#writeHeadersFrame(stream.id, headers, 0);
     this.sendMessage(stream, message);
     this.finish(stream, trailers);
@@ -493,7 +493,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
 
   /** Server: sends headers and a complete body. */
   respond(stream: Http2Stream, headers: Uint8Array, body: Uint8Array): void {
-    if (stream.isOver || stream.localEnded) return;
+    if (stream.isClosed || stream.localEnded) return;
     const isEmpty = body.length === 0;
     this.#writeHeadersFrame(stream.id, headers, isEmpty ? flag.endStream : 0);
     if (isEmpty) this.#onLocalEnd(stream);
@@ -501,7 +501,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
       this.#writeDataFrame(stream, 0, body, flag.endStream);
       this.#onLocalEnd(stream);
     } else {
-      stream.last = "end";
+      stream.pendingEnd = "end";
       this.#enqueue(stream, body);
     }
   }
@@ -509,7 +509,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
   /** Reports that the owner has consumed this many bytes, which reopens the flow-control windows. */
   markRead(stream: Http2Stream, bytes: number): void {
     // A closed stream's unread bytes have already been credited.
-    if (stream.isOver) return;
+    if (stream.isClosed) return;
     stream.unreadBytes -= bytes;
     this.#unreadBytes -= bytes;
     this.#refillStreamWindow(stream);
@@ -518,7 +518,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
 
   /** Sends RST_STREAM without notifying the stream's owner. */
   reset(stream: Http2Stream, code: number): void {
-    if (stream.isOver) return;
+    if (stream.isClosed) return;
     if (code === errorCode.protocolError) this.#countReset();
     this.#writeResetFrame(stream.id, code);
     this.#removeStream(stream);
@@ -607,7 +607,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
       length <= this.#sendWindow &&
       length <= this.#peerFrameBytes &&
       this.#readyStreams.size === 0 &&
-      this.#transport.bufferedAmount < this.#transportBytes
+      this.#transport.bufferedAmount < this.#maxTransportBytes
     );
   }
 
@@ -634,7 +634,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
     stream.sendWindow -= length;
     this.#sendWindow -= length;
     // Allow more control frames, because some clients send WINDOW_UPDATE every few kilobytes.
-    this.#controlFrames.earn(2 + (length >> 10));
+    this.#controlFrameLimiter.addTokens(2 + (length >> 10));
   }
 
   /** Called after this side has sent END_STREAM. */
@@ -679,10 +679,10 @@ export class Http2Connection implements FrameSink, HeaderSink {
   }
 
   #sendLast(stream: Http2Stream): void {
-    const { last } = stream;
-    if (last === undefined) return;
-    stream.last = undefined;
-    if (last !== "end") this.#writeHeadersFrame(stream.id, last, flag.endStream);
+    const { pendingEnd } = stream;
+    if (pendingEnd === undefined) return;
+    stream.pendingEnd = undefined;
+    if (pendingEnd !== "end") this.#writeHeadersFrame(stream.id, pendingEnd, flag.endStream);
     else {
       const at = this.#reserve(frameHeaderBytes);
       putFrameHeader(this.#out, at, 0, frameType.data, flag.endStream, stream.id);
@@ -716,7 +716,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
   #pump(): void {
     // A stream that is re-added to the set is visited again by this loop.
     for (const stream of this.#readyStreams) {
-      if (this.#sendWindow <= 0 || this.#isOver || this.#transport.bufferedAmount >= this.#transportBytes) return;
+      if (this.#sendWindow <= 0 || this.#isClosed || this.#transport.bufferedAmount >= this.#maxTransportBytes) return;
       this.#readyStreams.delete(stream);
       this.#sendQueuedFrame(stream);
     }
@@ -728,7 +728,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
     // The stream's window is exhausted. A WINDOW_UPDATE makes it ready again.
     if (length <= 0 || queue === undefined) return;
     const isLast = length === stream.queuedBytes;
-    const endsStream = isLast && stream.last === "end";
+    const endsStream = isLast && stream.pendingEnd === "end";
     let at = this.#reserve(frameHeaderBytes + length);
     putFrameHeader(this.#out, at, length, frameType.data, endsStream ? flag.endStream : 0, stream.id);
     at += frameHeaderBytes;
@@ -750,13 +750,13 @@ export class Http2Connection implements FrameSink, HeaderSink {
     }
     if (consumed > 0) queue.splice(0, consumed);
     if (endsStream) {
-      stream.last = undefined;
+      stream.pendingEnd = undefined;
       this.#onLocalEnd(stream);
     } else if (isLast) this.#sendLast(stream);
     else this.#readyStreams.add(stream);
     if (
       stream.isBackpressured &&
-      !stream.isOver &&
+      !stream.isClosed &&
       (isLast || (stream.queuedBytes < lowWaterBytes && !this.#isCongested))
     ) {
       stream.isBackpressured = false;
@@ -780,7 +780,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
   }
 
   #releaseStream(stream: Http2Stream, placeholder?: Http2Stream): void {
-    stream.isOver = true;
+    stream.isClosed = true;
     stream.queue = undefined;
     this.#queuedBytes -= stream.queuedBytes;
     stream.queuedBytes = 0;
@@ -799,14 +799,14 @@ export class Http2Connection implements FrameSink, HeaderSink {
     if (this.#isGoingAway) this.#endIfEmpty();
   }
 
-  #abort(stream: Http2Stream, code: number, reason: string, wasSeen: boolean): void {
+  #abort(stream: Http2Stream, code: number, reason: string, mayBeProcessed: boolean): void {
     this.#releaseStream(stream);
-    stream.owner.closed(code, reason, wasSeen);
+    stream.owner.closed(code, reason, mayBeProcessed);
     this.#afterStreamRemoved();
   }
 
   #endIfEmpty(): void {
-    if (this.#streams.size === 0 && !this.#isOver) this.#finish(errorCode.noError, "no stream is left", false);
+    if (this.#streams.size === 0 && !this.#isClosed) this.#finish(errorCode.noError, "no stream is left", false);
   }
 
   /** Resets a stream after a stream error by the peer. */
@@ -821,18 +821,18 @@ export class Http2Connection implements FrameSink, HeaderSink {
    * opens its next stream.
    */
   #countReset(): void {
-    if (this.#isServer && !this.#resets.take()) this.#hasTooManyResets = true;
+    if (this.#isServer && !this.#resetLimiter.take()) this.#hasTooManyResets = true;
   }
 
   #fail(code: number, reason: string): void {
-    if (this.#isOver) return;
+    if (this.#isClosed) return;
     this.#writeGoaway(code, reason);
     this.#finish(code, `${errorName(code)}: ${reason}`, true);
   }
 
   #finish(code: number, reason: string, isFault: boolean): void {
-    if (this.#isOver) return;
-    this.#isOver = true;
+    if (this.#isClosed) return;
+    this.#isClosed = true;
     this.#isGoingAway = true;
     this.#writeOutput();
     this.#transport.end();
@@ -842,7 +842,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
     const streams = this.#streams.list();
     this.#streams.clear();
     for (const stream of streams) {
-      stream.isOver = true;
+      stream.isClosed = true;
       stream.queue = undefined;
       stream.queuedBytes = 0;
     }
@@ -864,7 +864,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
   }
 
   frame(type: number, flags: number, streamId: number, bytes: Uint8Array, from: number, to: number): boolean {
-    if (this.#blockStream !== 0 && type !== frameType.continuation)
+    if (this.#blockStreamId !== 0 && type !== frameType.continuation)
       throw new Http2Error(errorCode.protocolError, "a frame within a header block");
     if (!this.#hasPeerSettings && type !== frameType.settings)
       throw new Http2Error(errorCode.protocolError, "no SETTINGS at the beginning");
@@ -881,11 +881,11 @@ export class Http2Connection implements FrameSink, HeaderSink {
     else if (type === frameType.priority) this.#onPriority(streamId, bytes, from, to);
     // Unknown frame types are ignored (RFC 9113, 4.1).
     else this.#countControlFrame();
-    return !this.#isOver;
+    return !this.#isClosed;
   }
 
   #countControlFrame(): void {
-    if (!this.#controlFrames.take())
+    if (!this.#controlFrameLimiter.take())
       throw new Http2Error(errorCode.enhanceYourCalm, "too many control or empty frames");
   }
 
@@ -906,7 +906,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
     const start = (flags & flag.padded) === 0 ? from : from + 1;
     if (start === end && !isEnd) this.#countControlFrame();
     const stream = this.#streams.get(streamId);
-    if (stream !== undefined && !stream.remoteEnded && this.#options.isPaced === true) {
+    if (stream !== undefined && !stream.remoteEnded && this.#options.usesManualFlowControl === true) {
       stream.unreadBytes += end - start;
       this.#unreadBytes += end - start;
     }
@@ -933,7 +933,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
     if (stream.unreadBytes > end - start && (end - start) * 8 < bytes.length)
       stream.owner.data(copyOf(bytes, start, end), 0, end - start, isEnd);
     else stream.owner.data(bytes, start, end, isEnd);
-    if (isEnd && stream.localEnded && !stream.isOver) this.#removeStream(stream);
+    if (isEnd && stream.localEnded && !stream.isClosed) this.#removeStream(stream);
   }
 
   /** Resets the stream and returns false if the body contradicts Content-Length (RFC 9113, 8.1.1). */
@@ -964,7 +964,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
   /** Refills the connection's window if it has shrunk by more than `threshold` bytes. */
   #refillConnectionWindow(threshold = this.#connectionWindow / 2): void {
     const bytes = this.#connectionWindow - this.#receiveWindow - this.#unreadBytes;
-    if (bytes <= threshold || this.#isOver) return;
+    if (bytes <= threshold || this.#isClosed) return;
     this.#sendWindowUpdate(0, bytes);
     this.#receiveWindow += bytes;
   }
@@ -999,14 +999,14 @@ export class Http2Connection implements FrameSink, HeaderSink {
       this.#onHeaderBlock(streamId, isEnd, bytes, start, end);
       return;
     }
-    this.#blockStream = streamId;
+    this.#blockStreamId = streamId;
     this.#blockIsEnd = isEnd;
     this.#block = [copyOf(bytes, start, end)];
     this.#blockBytes = end - start;
   }
 
   #onContinuation(flags: number, streamId: number, bytes: Uint8Array, from: number, to: number): void {
-    if (this.#blockStream === 0 || streamId !== this.#blockStream)
+    if (this.#blockStreamId === 0 || streamId !== this.#blockStreamId)
       throw new Http2Error(errorCode.protocolError, `CONTINUATION on stream ${streamId} without its HEADERS`);
     this.#blockBytes += to - from;
     const maxParts = maxContinuations + this.#maxHeaderListBytes / defaultFrameBytes;
@@ -1015,7 +1015,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
     this.#block.push(copyOf(bytes, from, to));
     if ((flags & flag.endHeaders) === 0) return;
     const block = Buffer.concat(this.#block);
-    this.#blockStream = 0;
+    this.#blockStreamId = 0;
     this.#block = [];
     this.#onHeaderBlock(streamId, this.#blockIsEnd, block, 0, block.length);
   }
@@ -1030,7 +1030,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
       else if (this.#fitsContentLength(stream, 0, isEnd)) {
         if (isEnd) stream.remoteEnded = true;
         stream.owner.headers(headers, isEnd);
-        if (isEnd && stream.localEnded && !stream.isOver) this.#removeStream(stream);
+        if (isEnd && stream.localEnded && !stream.isClosed) this.#removeStream(stream);
       }
       return;
     }
@@ -1057,25 +1057,25 @@ export class Http2Connection implements FrameSink, HeaderSink {
     newStream.remoteEnded = isEnd;
     if (!isEnd) newStream.expectedBytes = declaredLength(headers);
     this.#streams.add(streamId, newStream);
-    this.#controlFrames.earn(2);
+    this.#controlFrameLimiter.addTokens(2);
     newStream.owner = this.#owner.opened(newStream, headers, isEnd);
   }
 
   #decode(bytes: Uint8Array, from: number, to: number): HeaderList {
-    const { changes } = this.#decoder;
-    if (this.#blockCacheVersion === changes) {
+    const { changeCount } = this.#decoder;
+    if (this.#blockCacheVersion === changeCount) {
       for (const cached of this.#blockCache) if (isEqual(cached.block, bytes, from, to)) return cached.headers;
     } else {
       this.#blockCache = [];
       this.#nextCacheSlot = 0;
-      this.#blockCacheVersion = changes;
+      this.#blockCacheVersion = changeCount;
     }
     this.#headers = [];
     this.#headersBytes = 0;
     this.#decoder.decode(bytes, from, to, this);
     const headers = this.#headersBytes > this.#maxHeaderListBytes ? oversizedHeaders : this.#headers;
     this.#headers = [];
-    if (changes === this.#decoder.changes) {
+    if (changeCount === this.#decoder.changeCount) {
       this.#blockCache[this.#nextCacheSlot] = { block: copyOf(bytes, from, to), headers };
       this.#nextCacheSlot = (this.#nextCacheSlot + 1) % maxCachedBlocks;
     }
@@ -1122,7 +1122,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
       this.#checkNotIdle(streamId, "RST_STREAM");
       return;
     }
-    if (this.#isServer && !this.#resets.take())
+    if (this.#isServer && !this.#resetLimiter.take())
       throw new Http2Error(errorCode.enhanceYourCalm, "too many cancelled requests");
     const code = readUint32(bytes, from);
     this.#abort(stream, code, `${errorName(code)} from the peer`, code !== errorCode.refusedStream);
@@ -1195,7 +1195,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
       const reason = `the server sent GOAWAY (${errorName(code)}${text === "" ? "" : `: ${text}`})`;
       for (const stream of unprocessed) this.#abort(stream, errorCode.refusedStream, reason, false);
     }
-    if (this.#isOver) return;
+    if (this.#isClosed) return;
     this.#owner.changed();
     this.#endIfEmpty();
   }

@@ -137,7 +137,7 @@ test("the encoder's blocks round-trip without changing the dynamic table", () =>
     fc.property(headers, (list) => {
       const decoder = new HpackDecoder();
       expect(decode(decoder, encodeHeaders(list))).toEqual(list.map(([name, value]) => `${name}: ${value}`));
-      expect(decoder.changes).toBe(0);
+      expect(decoder.changeCount).toBe(0);
     }),
   );
   expect(encodeHeaders([[":status", "200"]])).toEqual(hex("88"));

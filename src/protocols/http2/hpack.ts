@@ -53,7 +53,7 @@ export class HpackDecoder {
   readonly #capacity: number;
   #newest = 0;
   #count = 0;
-  #changes = 0;
+  #changeCount = 0;
   // The block being decoded.
   #bytes: Uint8Array = new Uint8Array();
   #at = 0;
@@ -71,8 +71,8 @@ export class HpackDecoder {
    * A counter that increases whenever the dynamic table changes. While it stays the same, equal blocks decode to equal
    * headers.
    */
-  get changes(): number {
-    return this.#changes;
+  get changeCount(): number {
+    return this.#changeCount;
   }
 
   /** Decodes one complete block and passes each header to `sink`. Throws HpackError. */
@@ -157,7 +157,7 @@ export class HpackDecoder {
 
   #insert(name: string, value: string): void {
     const size = name.length + value.length + entryOverheadBytes;
-    this.#changes++;
+    this.#changeCount++;
     this.#evict(this.#tableLimit - size);
     // An entry larger than the table empties it, and is not an error (RFC 7541, 4.4).
     if (size > this.#tableLimit) return;
@@ -171,7 +171,7 @@ export class HpackDecoder {
   #resize(limit: number): void {
     if (limit > this.#maxTableBytes)
       throw new HpackError(`A header table of ${limit} bytes was requested; the limit is ${this.#maxTableBytes}`);
-    this.#changes++;
+    this.#changeCount++;
     this.#tableLimit = limit;
     this.#evict(limit);
   }

@@ -156,10 +156,10 @@ describe("a server receiving random frames", () => {
    */
   function run(bytes: Uint8Array, sizes: readonly number[]) {
     const limits = { maxStreams: 4, streamWindowBytes: windowBytes, connectionWindowBytes: 2 * windowBytes };
-    const server = connectedServer({ ...limits, isPaced: true, clock: new VirtualClock() });
+    const server = connectedServer({ ...limits, usesManualFlowControl: true, clock: new VirtualClock() });
     const { connection, owner, wire, ticks } = server;
     const originalOpened = owner.opened.bind(owner);
-    const unread = new Map<{ isOver: boolean }, number>();
+    const unread = new Map<{ isClosed: boolean }, number>();
     const bodies = new Bun.CryptoHasher("sha1");
     owner.opened = (stream, list, isEnd) => {
       const echo = originalOpened(stream, list, isEnd);
@@ -167,13 +167,13 @@ describe("a server receiving random frames", () => {
       return {
         ...echo,
         data(chunk, from, to, isLast) {
-          expect(stream.isOver).toBe(false);
+          expect(stream.isClosed).toBe(false);
           bodies.update(chunk.subarray(from, to));
           owner.isEcho = stream.id === 1;
           if (owner.isEcho) connection.markRead(stream, to - from);
           else unread.set(stream, (unread.get(stream) ?? 0) + to - from);
           const unreadBytes = [...unread].reduce(
-            (sum, [heldStream, count]) => sum + (heldStream.isOver ? 0 : count),
+            (sum, [heldStream, count]) => sum + (heldStream.isClosed ? 0 : count),
             0,
           );
           expect(unreadBytes).toBeLessThanOrEqual(2 * windowBytes);
@@ -217,7 +217,7 @@ describe("with node:http2 as the client", () => {
       const options = { defer: afterTick, monotonicMs: realClock.monotonicMs, maxHeaderListBytes: 60_000 };
       const connection: Http2Connection = new Http2Connection(
         bytes,
-        { ...options, role: "server", isPaced: true, streamWindowBytes: 65_535 },
+        { ...options, role: "server", usesManualFlowControl: true, streamWindowBytes: 65_535 },
         {
           opened(stream, list) {
             const custom = list.filter((_, at) => list[at - (at % 2)]?.startsWith("x-"));
@@ -235,7 +235,7 @@ describe("with node:http2 as the client", () => {
           ended() {},
         },
       );
-      bytes.feed(connection);
+      bytes.pipeTo(connection);
     });
     await once(server.listen(0, "127.0.0.1"), "listening");
     const address = server.address();

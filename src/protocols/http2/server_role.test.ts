@@ -124,7 +124,7 @@ describe("when the response ends before the upload", () => {
     const clock = new VirtualClock();
     const early = server({
       clock,
-      isPaced: true,
+      usesManualFlowControl: true,
       streamWindowBytes: 65_535,
       connectionWindowBytes: 65_535,
       ...options,
@@ -136,12 +136,12 @@ describe("when the response ends before the upload", () => {
 
   test("the rest of the upload is discarded without resetting the stream", async () => {
     const { wire, receive, owner, connection, clock, ticks, latest } = earlyResponse();
-    expect(latest().isOver).toBe(true);
+    expect(latest().isClosed).toBe(true);
     const lineCount = owner.lines.length;
     for (let count = 0; count < 100; count++) receive(body(1, 16_000));
     expect(connection.bufferedBytes).toBe(0);
     receive(body(1, 0, endStream));
-    expect(connection.size).toBe(0);
+    expect(connection.streamCount).toBe(0);
     await clock.advance(discardMs);
     ticks.run();
     expect([wire.resets().size, wire.goaway, owner.lines.length]).toEqual([0, undefined, lineCount]);
@@ -166,14 +166,14 @@ describe("when the response ends before the upload", () => {
     await clock.advance(1);
     receive(body(1, 1));
     expect(wire.resets()).toEqual(new Map([[1, errorCode.noError]]));
-    expect(connection.size).toBe(0);
+    expect(connection.streamCount).toBe(0);
   });
 
   test("the upload still counts as an open stream for the stream limit and for shutdown", () => {
     const { wire, receive, connection } = earlyResponse({ maxStreams: 1 });
     receive(open(3));
     expect(wire.resets()).toEqual(new Map([[3, errorCode.refusedStream]]));
-    connection.leave("shutdown");
+    connection.closeGracefully("shutdown");
     expect(wire.isEnded).toBe(false);
     receive(cancel(1));
     expect(wire.isEnded).toBe(true);
@@ -208,7 +208,7 @@ describe("floods", () => {
   ])("%s end the connection", (_, next) => {
     const { wire, receive, connection } = server();
     receive(open(1));
-    connection.leave("shutdown");
+    connection.closeGracefully("shutdown");
     for (let count = 0; count < 5000; count++) receive(next(count));
     expect(wire.goaway).toBe(enhanceYourCalm);
   });
@@ -234,7 +234,7 @@ describe("memory", () => {
   });
 
   test("small unread DATA frames do not retain their large network chunks", () => {
-    const { receive, latest } = server({ isPaced: true });
+    const { receive, latest } = server({ usesManualFlowControl: true });
     receive(open(1));
     let retained = 0;
     latest().owner = {

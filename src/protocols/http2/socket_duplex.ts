@@ -26,7 +26,7 @@ export class SocketDuplex implements ByteDuplex {
   }
 
   /** Starts passing the socket's data to `receiver`. `first` is data that has already been read. */
-  feed(receiver: ByteReceiver, first?: Uint8Array): void {
+  pipeTo(receiver: ByteReceiver, first?: Uint8Array): void {
     const socket = this.#socket;
     if (first !== undefined) receiver.receive(first);
     socket.on("data", (chunk: Uint8Array) => receiver.receive(chunk));

@@ -41,7 +41,7 @@ export interface Field<Value = unknown, Input = unknown> {
   /** The name in the .proto file. Defaults to the property name in snake_case. */
   readonly protoName?: string;
   /** The type of the field's value. */
-  readonly of: FieldType;
+  readonly valueType: FieldType;
   readonly repeated: boolean;
   readonly inOneof: boolean;
   /** Phantom properties that carry the field's types. They are never set at runtime. */
@@ -63,62 +63,62 @@ const numberAndName = (number: number, protoName: string | undefined) =>
   protoName === undefined ? { number } : { number, protoName };
 
 export function bytes(number: number): Field<Uint8Array, Uint8Array> {
-  return { number, of: { type: "bytes" }, ...singular };
+  return { number, valueType: { type: "bytes" }, ...singular };
 }
 export function string(number: number, protoName?: string): Field<string, string> {
-  return { ...numberAndName(number, protoName), of: { type: "string" }, ...singular };
+  return { ...numberAndName(number, protoName), valueType: { type: "string" }, ...singular };
 }
 export function bool(number: number, protoName?: string): Field<boolean, boolean> {
-  return { ...numberAndName(number, protoName), of: { type: "bool" }, ...singular };
+  return { ...numberAndName(number, protoName), valueType: { type: "bool" }, ...singular };
 }
 export function uint32(number: number): Field<number, number> {
-  return { number, of: { type: "uint32" }, ...singular };
+  return { number, valueType: { type: "uint32" }, ...singular };
 }
 /** An int64 as a number, for counts and revisions. */
 export function int64(number: number, protoName?: string): Field<number, number> {
-  return { ...numberAndName(number, protoName), of: { type: "int64", big: false }, ...singular };
+  return { ...numberAndName(number, protoName), valueType: { type: "int64", big: false }, ...singular };
 }
 export function uint64(number: number, protoName?: string): Field<number, number> {
-  return { ...numberAndName(number, protoName), of: { type: "uint64", big: false }, ...singular };
+  return { ...numberAndName(number, protoName), valueType: { type: "uint64", big: false }, ...singular };
 }
 /** An int64 as a bigint, for lease IDs. */
 export function bigInt64(number: number, protoName?: string): Field<bigint, bigint> {
-  return { ...numberAndName(number, protoName), of: { type: "int64", big: true }, ...singular };
+  return { ...numberAndName(number, protoName), valueType: { type: "int64", big: true }, ...singular };
 }
 /** A uint64 as a bigint, for member and cluster IDs. */
 export function bigUint64(number: number, protoName?: string): Field<bigint, bigint> {
-  return { ...numberAndName(number, protoName), of: { type: "uint64", big: true }, ...singular };
+  return { ...numberAndName(number, protoName), valueType: { type: "uint64", big: true }, ...singular };
 }
 /** An enum field. `names` lists the enum's values in numeric order, starting at 0. */
 export function enumeration<Name extends string>(
   number: number,
   { name, names }: { readonly name: string; readonly names: readonly Name[] },
 ): Field<Name, Name> {
-  return { number, of: { type: "enum", name, names }, ...singular };
+  return { number, valueType: { type: "enum", name, names }, ...singular };
 }
 export function nested<T, Input>(
   number: number,
   message: Message<T, Input> | (() => Message<T, Input>),
 ): Field<T | undefined, Input | undefined> {
   const getMessage = typeof message === "function" ? message : () => message;
-  return { number, of: { type: "message", message: getMessage }, ...singular };
+  return { number, valueType: { type: "message", message: getMessage }, ...singular };
 }
 export function repeated<T, Input>(
   number: number,
   message: Message<T, Input> | (() => Message<T, Input>),
 ): Field<readonly T[], readonly Input[]> {
   const getMessage = typeof message === "function" ? message : () => message;
-  return { number, of: { type: "message", message: getMessage }, repeated: true, inOneof: false };
+  return { number, valueType: { type: "message", message: getMessage }, repeated: true, inOneof: false };
 }
 /** Turns a scalar field into a repeated field. */
 export function list<T>(field: Field<T, T>): Field<readonly T[], readonly T[]> {
-  const { number, of, protoName } = field;
-  return { ...numberAndName(number, protoName), of, repeated: true, inOneof: false };
+  const { number, valueType, protoName } = field;
+  return { ...numberAndName(number, protoName), valueType, repeated: true, inOneof: false };
 }
 /** Marks a field as a member of a oneof. It decodes to undefined unless it is the member that is set. */
 export function oneof<T, Input>(field: Field<T, Input>): Field<T | undefined, Input | undefined> {
-  const { number, of, protoName } = field;
-  return { ...numberAndName(number, protoName), of, repeated: false, inOneof: true };
+  const { number, valueType, protoName } = field;
+  return { ...numberAndName(number, protoName), valueType, repeated: false, inOneof: true };
 }
 
 const noBytes = new Uint8Array(0);
@@ -199,7 +199,7 @@ interface ValueCodec {
   write(writer: WireWriter, value: unknown): void;
   isDefault(value: unknown): boolean;
   /** The value that an absent field decodes to. */
-  readonly absent: unknown;
+  readonly defaultValue: unknown;
 }
 
 function isObject(value: unknown): value is Readonly<Record<string, unknown>> {
@@ -210,12 +210,12 @@ function typeMismatchError(expectedType: string, value: unknown): TypeError {
   return new TypeError(`Cannot encode ${typeof value} ${String(value)} as ${expectedType}`);
 }
 
-function codecOf(of: FieldType): ValueCodec {
-  switch (of.type) {
+function codecOf(valueType: FieldType): ValueCodec {
+  switch (valueType.type) {
     case "bytes":
       return {
         wire: wireType.lengthDelimited,
-        absent: noBytes,
+        defaultValue: noBytes,
         read: (reader) => reader.lengthDelimited(),
         isDefault: (value) => value instanceof Uint8Array && value.length === 0,
         write(writer, value) {
@@ -227,7 +227,7 @@ function codecOf(of: FieldType): ValueCodec {
     case "string":
       return {
         wire: wireType.lengthDelimited,
-        absent: "",
+        defaultValue: "",
         read: (reader) => reader.text(),
         isDefault: (value) => value === "",
         write(writer, value) {
@@ -240,7 +240,7 @@ function codecOf(of: FieldType): ValueCodec {
     case "bool":
       return {
         wire: wireType.varint,
-        absent: false,
+        defaultValue: false,
         read: (reader) => reader.uint64() !== 0,
         isDefault: (value) => value === false,
         write(writer, value) {
@@ -249,16 +249,16 @@ function codecOf(of: FieldType): ValueCodec {
         },
       };
     case "enum":
-      return enumCodec(of.name, of.names);
+      return enumCodec(valueType.name, valueType.names);
     case "message":
-      return messageCodec(of.message);
+      return messageCodec(valueType.message);
     case "uint32":
       return numberCodec("uint32", (reader) => reader.uint64() % 0x1_0000_0000);
     case "int64":
-      if (of.big) return bigCodec("int64", (reader) => reader.bigInt64());
+      if (valueType.big) return bigCodec("int64", (reader) => reader.bigInt64());
       return numberCodec("int64", (reader) => reader.int64());
     case "uint64":
-      if (of.big) return bigCodec("uint64", (reader) => reader.bigUint64());
+      if (valueType.big) return bigCodec("uint64", (reader) => reader.bigUint64());
       return numberCodec("uint64", (reader) => reader.uint64());
   }
 }
@@ -266,7 +266,7 @@ function codecOf(of: FieldType): ValueCodec {
 function numberCodec(type: string, read: (reader: WireReader) => number): ValueCodec {
   return {
     wire: wireType.varint,
-    absent: 0,
+    defaultValue: 0,
     read,
     isDefault: (value) => value === 0,
     write(writer, value) {
@@ -283,7 +283,7 @@ function bigCodec(type: string, read: (reader: WireReader) => bigint): ValueCode
   let lastBytes: Uint8Array = noBytes;
   return {
     wire: wireType.varint,
-    absent: 0n,
+    defaultValue: 0n,
     read,
     isDefault: (value) => value === 0n,
     write(writer, value) {
@@ -303,7 +303,7 @@ function bigCodec(type: string, read: (reader: WireReader) => bigint): ValueCode
 function enumCodec(name: string, names: readonly string[]): ValueCodec {
   return {
     wire: wireType.varint,
-    absent: names[0],
+    defaultValue: names[0],
     read(reader) {
       const number = reader.int64();
       const value = names[number];
@@ -322,7 +322,7 @@ function enumCodec(name: string, names: readonly string[]): ValueCodec {
 function messageCodec(message: () => Message): ValueCodec {
   return {
     wire: wireType.lengthDelimited,
-    absent: undefined,
+    defaultValue: undefined,
     read(reader) {
       const { end } = reader;
       reader.end = reader.lengthDelimitedEnd();
@@ -344,13 +344,13 @@ function messageCodec(message: () => Message): ValueCodec {
 function tableCodec(name: string, fields: Readonly<Record<string, Field>>, customWriter?: CustomWriter): Codec {
   const entries = Object.entries(fields)
     .map(([member, field]) => {
-      const value = codecOf(field.of);
+      const value = codecOf(field.valueType);
       return { member, field, value, tag: field.number * 8 + value.wire };
     })
     .sort((a, b) => a.field.number - b.field.number);
   const defaults: Record<string, unknown> = {};
   for (const { member, field, value } of entries)
-    defaults[member] = field.repeated ? noItems : field.inOneof ? undefined : value.absent;
+    defaults[member] = field.repeated ? noItems : field.inOneof ? undefined : value.defaultValue;
   const byNumber: ((typeof entries)[number] | undefined)[] = [];
   for (const entry of entries) byNumber[entry.field.number] = entry;
   // WireWriter writes backwards, so the fields are written in reverse order.
@@ -406,12 +406,12 @@ const noopWriter = { member: "", write: () => undefined };
  * because this runs for every field.
  */
 function fieldWriter(
-  { of, repeated, inOneof, number }: Field,
+  { valueType, repeated, inOneof, number }: Field,
   codec: ValueCodec,
   tag: number,
 ): (writer: WireWriter, fieldValue: unknown) => void {
   if (repeated) return (writer, fieldValue) => writeItems(writer, fieldValue, codec, tag, number);
-  if (tag < 0x80 && of.type === "bytes")
+  if (tag < 0x80 && valueType.type === "bytes")
     return (writer, fieldValue) => {
       if (!(fieldValue instanceof Uint8Array)) throw typeMismatchError("bytes", fieldValue);
       if (fieldValue.length === 0 && !inOneof) return;
@@ -419,9 +419,9 @@ function fieldWriter(
       writer.varint(fieldValue.length);
       writer.u8(tag);
     };
-  if (tag < 0x80 && (of.type === "int64" || of.type === "uint64") && !of.big)
+  if (tag < 0x80 && (valueType.type === "int64" || valueType.type === "uint64") && !valueType.big)
     return (writer, fieldValue) => {
-      if (typeof fieldValue !== "number") throw typeMismatchError(of.type, fieldValue);
+      if (typeof fieldValue !== "number") throw typeMismatchError(valueType.type, fieldValue);
       if (fieldValue === 0 && !inOneof) return;
       writer.varint(fieldValue);
       writer.u8(tag);

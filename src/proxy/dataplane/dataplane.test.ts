@@ -116,7 +116,7 @@ describe.each(["without a worker thread", "with a worker thread"])("the data pla
     let thread: ThreadRelays | undefined;
     const startThread: DataplaneOptions["startThread"] = async (budget) => {
       const failed = (error: Error) => recordWarning(error.message);
-      thread = await ThreadRelays.start({ entry: options.entry ?? entry, clock: realClock, budget, failed });
+      thread = await ThreadRelays.start({ entry: options.entry ?? entry, clock: realClock, budget, onFailure: failed });
       return thread;
     };
     const proxy = new Dataplane({
@@ -511,7 +511,7 @@ describe.each(["without a worker thread", "with a worker thread"])("the data pla
     await clock.advance(5000);
     expect(network.restoreCalls).toBe(3);
     expect(warnings[1]).toBe("restored network configuration that another process had removed: route");
-    proxy.disown();
+    proxy.stopMaintainingRules();
     await clock.advance(15_000);
     expect(network.restoreCalls).toBe(3);
     expect(network.removeCalls).toBe(0);

@@ -113,10 +113,10 @@ export class Dataplane {
   readonly #budget: SharedBudget;
   readonly #relays: TcpRelays;
   #thread: Promise<TcpRelays> | undefined;
-  readonly #flows: FlowBudget;
+  readonly #flowBudget: FlowBudget;
   readonly #listeners = new Map<string, LiveListener>();
   /** Sockets that will close shortly, because the kernel or the worker thread now forwards their Service. */
-  readonly #closing = new Set<PrivateSocket>();
+  readonly #closingSockets = new Set<PrivateSocket>();
   #dns: DnsServer | undefined;
   readonly #health: HealthChecks;
   #http: HttpServer | undefined;
@@ -140,7 +140,7 @@ export class Dataplane {
     this.#health = new HealthChecks(options.tcp, this.#address);
     this.#budget = new SharedBudget(options.maxConnections);
     this.#relays = new LocalTcpRelays(options.tcp, options.clock, this.#budget);
-    this.#flows = { limit: options.maxFlows, open: 0 };
+    this.#flowBudget = { limit: options.maxFlows, open: 0 };
     this.#scheduleRestore();
   }
 
@@ -148,9 +148,9 @@ export class Dataplane {
     return {
       generation: this.#generation,
       listeners: this.#listeners.size,
-      connections: this.#budget.sums.open,
-      refusedConnections: this.#budget.sums.refused,
-      flows: this.#flows.open,
+      connections: this.#budget.totals.open,
+      refusedConnections: this.#budget.totals.refused,
+      flows: this.#flowBudget.open,
       ...(this.#http === undefined ? {} : { http: this.#http.status }),
     };
   }
@@ -177,10 +177,10 @@ export class Dataplane {
       this.#restoreTimer?.cancel();
       if (options.removeRules) await this.#options.network.remove();
       const sockets = [
-        ...this.#closing,
+        ...this.#closingSockets,
         ...[...this.#listeners.values()].flatMap(({ relays }) => [...relays.values()]),
       ];
-      this.#closing.clear();
+      this.#closingSockets.clear();
       this.#listeners.clear();
       await Promise.all(sockets.map(({ relay }) => relay.stop()));
       this.#dns?.close();
@@ -190,7 +190,7 @@ export class Dataplane {
   }
 
   /** Stops maintaining the rules, so that the next proxy process can take them over. Keeps accepting connections. */
-  disown(): void {
+  stopMaintainingRules(): void {
     this.#http?.handOver();
     this.#ownsRules = false;
     this.#restoreTimer?.cancel();
@@ -249,9 +249,9 @@ export class Dataplane {
     });
     await Promise.all(idle.map(({ relay }) => relay.stop()));
     for (const socket of takenOver) {
-      this.#closing.add(socket);
+      this.#closingSockets.add(socket);
       this.#options.clock.schedule(acceptGraceMs, () => {
-        if (this.#closing.delete(socket)) void socket.relay.stop();
+        if (this.#closingSockets.delete(socket)) void socket.relay.stop();
       });
     }
     this.#options.ports.prune(() =>
@@ -281,7 +281,7 @@ export class Dataplane {
     let removedKernelEndpoint = false;
     const idle: PrivateSocket[] = [];
     const takenOver: PrivateSocket[] = [];
-    for (const { key, relay } of this.#closing) {
+    for (const { key, relay } of this.#closingSockets) {
       const listener = wantedListeners.get(key);
       lastPicks.push(relay.setTargets(targetsOf(listener, listener?.endpoints ?? [])));
     }
@@ -390,7 +390,7 @@ export class Dataplane {
       this.#dns = undefined;
       return;
     }
-    resolver.use(names, [serviceCidr, clusterCidr, ...otherClusterIps.map((address) => `${address}/32`)]);
+    resolver.setRecords(names, [serviceCidr, clusterCidr, ...otherClusterIps.map((address) => `${address}/32`)]);
     if (this.#dns !== undefined) return;
     const start = (udpPort: number, tcpPort: number) =>
       startDnsServer({ tcp, udp, clock, resolver, address: this.#address, ports: { udp: udpPort, tcp: tcpPort } });
@@ -428,7 +428,7 @@ export class Dataplane {
     const open = (port: number) =>
       listener.protocol === "TCP"
         ? tcp.open({ address, port, frontend: { address, ...listener.frontend } }, targets)
-        : openUdpRelay({ sockets: udp, clock, address, port, budget: this.#flows }, targets);
+        : openUdpRelay({ sockets: udp, clock, address, port, budget: this.#flowBudget }, targets);
     const frontend = frontendKey(listener) + role;
     const preferred = ports.get(frontend);
     // Reuse the frontend's previous port if it is free.

@@ -100,7 +100,7 @@ export class ProxyDirectory {
     this.#changeLogBytes = 0;
     const changesIn = this.#changeLogNumber;
     const { http } = state;
-    this.#replace(
+    this.#replaceFile(
       "state.json",
       JSON.stringify({ ...state, ...(http === undefined ? {} : { http: this.#keyStore().save(http) }), changesIn }),
     );
@@ -126,14 +126,14 @@ export class ProxyDirectory {
   }
 
   writePorts(entries: readonly (readonly [string, number])[]): void {
-    this.#replace("ports.json", JSON.stringify(entries));
+    this.#replaceFile("ports.json", JSON.stringify(entries));
   }
 
   /**
    * Locks the directory for this process. Throws if a running proxy holds it. Replaces a PID file whose process has
    * exited or whose PID has been reused.
    */
-  claim(pid: number): void {
+  lock(pid: number): void {
     const path = join(this.path, "proxy.pid");
     const content = `${pid} ${startTime(pid)} ${directoryIdOf(this.path)}\n`;
     for (let attempt = 0; attempt < 3; attempt++) {
@@ -143,7 +143,7 @@ export class ProxyDirectory {
       } catch (error) {
         if (!isCode(error, "EEXIST")) throw error;
       }
-      const holder = this.holder();
+      const holder = this.lockHolderPid();
       if (holder !== undefined && !this.isCopy())
         throw new Error(`Cannot start a proxy for ${this.path}: one is already running as process ${holder}`);
       rmSync(path, { force: true });
@@ -152,8 +152,8 @@ export class ProxyDirectory {
   }
 
   /** Unlocks the directory if this process still holds it. */
-  release(pid: number): void {
-    if (this.holder() !== pid) return;
+  unlock(pid: number): void {
+    if (this.lockHolderPid() !== pid) return;
     rmSync(this.socketPath, { force: true });
     rmSync(join(this.path, "proxy.pid"), { force: true });
   }
@@ -163,9 +163,9 @@ export class ProxyDirectory {
    * runs in the original.
    */
   isCopy(): boolean {
-    const holder = this.holder();
+    const holder = this.lockHolderPid();
     if (holder === undefined) return false;
-    const [, , directoryId] = this.#pidFile();
+    const [, , directoryId] = this.#readPidFile();
     if (directoryId !== undefined) return directoryId !== directoryIdOf(this.path);
     // Earlier versions did not write the directory ID.
     const other = proxyDirectoryOf(holder);
@@ -177,20 +177,20 @@ export class ProxyDirectory {
    * another network namespace, because its rules then cannot conflict with a new proxy's rules.
    */
   predecessor(): { readonly pid: number; readonly directory: ProxyDirectory } | undefined {
-    const pid = this.holder();
+    const pid = this.lockHolderPid();
     if (pid === undefined || !this.isCopy() || networkNamespaceOf(pid) !== networkNamespaceOf("self")) return undefined;
     const directory = proxyDirectoryOf(pid);
     return directory === undefined ? undefined : { pid, directory: new ProxyDirectory(directory) };
   }
 
-  #pidFile(): string[] {
+  #readPidFile(): string[] {
     return readFileSync(join(this.path, "proxy.pid"), "utf8").trim().split(" ");
   }
 
   /** Returns the PID of the running process that has locked the directory, if any. */
-  holder(): number | undefined {
+  lockHolderPid(): number | undefined {
     try {
-      const [pid, started] = this.#pidFile();
+      const [pid, started] = this.#readPidFile();
       return pid !== undefined && started !== undefined && startTime(Number(pid)) === started ? Number(pid) : undefined;
     } catch {
       return undefined;
@@ -209,7 +209,7 @@ export class ProxyDirectory {
   /**
    * Replaces a file atomically. It is not synced, because the control plane resends the state after a power failure.
    */
-  #replace(name: string, content: string): void {
+  #replaceFile(name: string, content: string): void {
     const path = join(this.path, name);
     writeFileSync(`${path}.new`, content, { mode: 0o600 });
     renameSync(`${path}.new`, path);

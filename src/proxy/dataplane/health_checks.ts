@@ -3,7 +3,7 @@ import type { Stream, TcpListener, TcpSockets } from "./relay/stream.ts";
 
 interface HealthCheckServer {
   check: HealthCheck;
-  readonly listening: TcpListener;
+  readonly listener: TcpListener;
 }
 
 /** The maximum size of a request's headers. Real health check requests are much smaller. */
@@ -25,9 +25,9 @@ export class HealthChecks {
 
   async serve(checks: readonly HealthCheck[]): Promise<void> {
     const wanted = new Map(checks.map((check) => [check.port, check]));
-    for (const [port, { listening }] of this.#servers) {
+    for (const [port, { listener }] of this.#servers) {
       if (wanted.has(port)) continue;
-      listening.stop();
+      listener.stop();
       this.#servers.delete(port);
     }
     for (const [port, check] of wanted) {
@@ -35,18 +35,18 @@ export class HealthChecks {
       if (server !== undefined) server.check = check;
       else {
         const accept = (stream: Stream) => this.#respond(stream, port);
-        this.#servers.set(port, { check, listening: await this.#sockets.listen(this.#address, 0, accept) });
+        this.#servers.set(port, { check, listener: await this.#sockets.listen(this.#address, 0, accept) });
       }
     }
   }
 
   /** Yields each health check node port together with the local port that nftables redirects it to. */
   *ports(): Iterable<readonly [nodePort: number, privatePort: number]> {
-    for (const [port, { listening }] of this.#servers) yield [port, listening.port];
+    for (const [port, { listener }] of this.#servers) yield [port, listener.port];
   }
 
   close(): void {
-    for (const { listening } of this.#servers.values()) listening.stop();
+    for (const { listener } of this.#servers.values()) listener.stop();
     this.#servers.clear();
   }
 

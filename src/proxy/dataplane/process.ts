@@ -62,7 +62,7 @@ export async function runProxyProcess(options: ProxyProcessOptions): Promise<voi
   const directory = new ProxyDirectory(options.directory);
   directory.create();
   await takeOver(directory, { clock, log });
-  directory.claim(process.pid);
+  directory.lock(process.pid);
   const isBun = typeof Bun !== "undefined";
   const ports = new PrivatePorts(directory.readPorts());
   const tcp = isBun ? (await import("./relay/tcp_bun.ts")).bunTcp : (await import("./relay/tcp_node.ts")).nodeTcp;
@@ -81,7 +81,7 @@ export async function runProxyProcess(options: ProxyProcessOptions): Promise<voi
       entry: entryPath,
       clock,
       budget,
-      failed,
+      onFailure: failed,
     });
     return thread;
   };
@@ -191,12 +191,12 @@ export async function runProxyProcess(options: ProxyProcessOptions): Promise<voi
         if (isStopping) throw new Error("Cannot retire: a shutdown is in progress");
         isStopping = true;
         log.info("handing over to a new proxy", { connections: dataplane.status.connections });
-        dataplane.disown();
+        dataplane.stopMaintainingRules();
         // Defer this until the response has been sent on the control socket.
         clock.schedule(0, () => {
           hasHandedOver = true;
           control.close();
-          directory.release(process.pid);
+          directory.unlock(process.pid);
         });
         waitForSuccessor()
           .then(() => dataplane.stop({ removeRules: false }))
@@ -213,7 +213,7 @@ export async function runProxyProcess(options: ProxyProcessOptions): Promise<voi
   await done.promise;
   if (!hasHandedOver) {
     control.close();
-    directory.release(process.pid);
+    directory.unlock(process.pid);
   }
   await dataplane.stop({ removeRules: false });
   await dataplane.abort();

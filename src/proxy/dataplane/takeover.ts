@@ -32,7 +32,7 @@ export async function takeOver(
     if (await Promise.race([hasRetired, sleep(clock, handoverTimeoutMs).then(() => false)])) return;
   }
   control?.close();
-  const isRunning = () => proxyDirectory.holder() === pid;
+  const isRunning = () => proxyDirectory.lockHolderPid() === pid;
   if (isRunning()) process.kill(pid, "SIGTERM");
   const deadlineMs = clock.monotonicMs() + handoverTimeoutMs;
   while (isRunning() && clock.monotonicMs() < deadlineMs) await sleep(clock, pollMs);

@@ -28,14 +28,14 @@ interface CountedCall {
 }
 
 export class TrafficCounter {
-  readonly #callOf: (flow: KernelFlow) => Call | undefined;
+  readonly #classifyFlow: (flow: KernelFlow) => Call | undefined;
   readonly #bytes = new RecentSums(retentionMs);
   /** The byte count of each connection at the last sample. Undefined before the first sample. */
   #lastSample: { readonly atMs: number; readonly flows: ReadonlyMap<number, number> } | undefined;
   #calls: ReadonlyMap<string, CountedCall> = new Map();
 
   constructor(networks: TrafficNetworks) {
-    this.#callOf = flowClassifier(networks);
+    this.#classifyFlow = flowClassifier(networks);
   }
 
   async sample(flows: AsyncIterable<readonly KernelFlow[]>, nowMs: number): Promise<void> {
@@ -44,7 +44,7 @@ export class TrafficCounter {
     const newBytesByCall = new Map<string, number>();
     for await (const batch of flows)
       for (const flow of batch) {
-        const call = this.#callOf(flow);
+        const call = this.#classifyFlow(flow);
         if (call === undefined) continue;
         const key = `${call.from} ${call.to} ${call.port} ${call.endpoint ?? ""}`;
         const existing = calls.get(key);

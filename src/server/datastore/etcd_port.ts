@@ -53,7 +53,7 @@ export async function serveEtcd(
     !commonName.startsWith(clientPrefix) ||
     [config.nodeName, ...serverNames()].includes(commonName.slice(clientPrefix.length));
   const serverNames = () => store.members().flatMap(({ name, role }) => (role === "witness" ? [] : [name]));
-  let tls = { ...(await loadEtcdCredentials(store, config, env)), admits: admitsClient };
+  let tls = { ...(await loadEtcdCredentials(store, config, env)), isClientAllowed: admitsClient };
   const server = await env
     .startEtcdServer({ store, listen: { address, port }, tls, clock, log })
     .catch((cause: unknown) => {
@@ -74,7 +74,7 @@ export async function serveEtcd(
         continue;
       }
       if (renewed.certificate === tls.certificate) continue;
-      tls = { ...renewed, admits: admitsClient };
+      tls = { ...renewed, isClientAllowed: admitsClient };
       server.setTls(tls);
       log.info("renewed the etcd API's certificate");
     }

@@ -240,7 +240,7 @@ function startNetworkPolicies(
     nodeName: config.nodeName,
     node: { podCidr, clusterCidr: config.clusterCidr, bridge: bridgeName },
     clusterDns: config.disable.includes("dns") ? undefined : config.clusterDns,
-    onRestrictedPods: (addresses, admitted) => proxy?.restrict(addresses, admitted),
+    onRestrictedPods: (addresses, admitted) => proxy?.setRestrictedPods(addresses, admitted),
   });
   lifecycle.run("network policies", policies.run(lifecycle.stopSignal));
   return policies;

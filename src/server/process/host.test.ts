@@ -64,8 +64,8 @@ describe("lockDataDirectory", () => {
       const proxy = new ProxyDirectory(join(directory, "proxy"));
       proxy.create();
       await writeFile(join(directory, "proxy", "proxy.pid"), `${pid} ${start}\n`);
-      expect(proxy.holder()).toBeUndefined();
-      expect(() => proxy.claim(process.pid)).not.toThrow();
+      expect(proxy.lockHolderPid()).toBeUndefined();
+      expect(() => proxy.lock(process.pid)).not.toThrow();
     } finally {
       parent.kill("SIGKILL");
     }

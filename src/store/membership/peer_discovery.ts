@@ -41,7 +41,7 @@ export interface PeerDiscoveryOptions {
   readonly state: () => { readonly members: readonly Member[]; readonly index: number };
   readonly isStopped: () => boolean;
   /** Called when the peer network is open. */
-  readonly opened: () => void;
+  readonly onOpened: () => void;
 }
 
 /** The delay before another attempt to listen, such as after a port conflict. */
@@ -90,7 +90,7 @@ export class PeerDiscovery {
 
   /** Opens the peer network, which a single-member store does not need. Throws if the port is in use. */
   async open(): Promise<void> {
-    const { cluster, clock, log, clusterId, inbox, isStopped, opened } = this.#options;
+    const { cluster, clock, log, clusterId, inbox, isStopped, onOpened } = this.#options;
     if (cluster === undefined)
       throw new StoreError("InvalidArgument", "This store is configured for a single member and has no peer network");
     this.#opening ??= Peers.open({
@@ -110,14 +110,14 @@ export class PeerDiscovery {
     }
     if (isStopped()) return this.#peers.close();
     this.#peers.setMembers(this.#knownMembers());
-    opened();
+    onOpened();
   }
 
   /**
    * Retries `open` until it succeeds. Used when a log entry adds peers after startup, because a failure to listen can
    * no longer abort the startup at that point.
    */
-  async openLater(): Promise<void> {
+  async openWithRetries(): Promise<void> {
     const { cluster, clock, log, isStopped } = this.#options;
     while (cluster !== undefined && this.#peers === undefined && !isStopped()) {
       try {
@@ -148,7 +148,7 @@ export class PeerDiscovery {
   }
 
   /** Called once the state includes everything acknowledged before startup. The initial hints are then dropped. */
-  caughtUp(): void {
+  markCaughtUp(): void {
     this.#isCaughtUp = true;
     this.#hints = [];
     this.#previousMembers = this.#options.state().members;
@@ -158,11 +158,11 @@ export class PeerDiscovery {
   }
 
   /** Called after the applied member list has changed. */
-  changed(): void {
+  onMembersChanged(): void {
     this.#retainRemoved();
     this.notifyWitness();
     this.#peers?.setMembers(this.#knownMembers());
-    for (const { id, role } of this.#options.state().members) if (role !== "witness") this.announce(id);
+    for (const { id, role } of this.#options.state().members) if (role !== "witness") this.sendMemberList(id);
     this.#saveInBackground();
   }
 
@@ -173,7 +173,7 @@ export class PeerDiscovery {
    * Witnesses are skipped. A witness may have lost the index of its newest list. It could then accept an old list that
    * does not include it, and conclude that it was removed. See `notifyWitness`.
    */
-  announce(id: bigint): void {
+  sendMemberList(id: bigint): void {
     const role = this.#knownMembers().find((member) => member.id === id)?.role;
     if (role === undefined || role === "witness") return;
     this.#peers?.sendFrame(id, { kind: "members", ...this.#options.state() });
@@ -241,7 +241,7 @@ export class PeerDiscovery {
   }
 
   /** Resolves when pending writes of the member list have finished. */
-  saved(): Promise<void> {
+  waitUntilSaved(): Promise<void> {
     return this.#saving;
   }
 }

@@ -30,8 +30,8 @@ export async function requestMemberSlot(
       raft: () => undefined,
       frame: () => undefined,
       call: async () => ({ type: "notLeader" }),
-      lost: () => undefined,
-      found: () => undefined,
+      onDisconnected: () => undefined,
+      onConnected: () => undefined,
     },
   });
   try {

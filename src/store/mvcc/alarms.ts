@@ -34,12 +34,12 @@ export class Alarms {
   }
 
   /** Whether any alarm is active. */
-  get any(): boolean {
+  get hasAny(): boolean {
     return this.#active.length > 0;
   }
 
   has(kind: Alarm["alarm"]): boolean {
-    return this.any && this.#active.some(({ alarm }) => alarm === kind);
+    return this.hasAny && this.#active.some(({ alarm }) => alarm === kind);
   }
 
   apply({ raised, alarm, member }: AlarmChange): void {

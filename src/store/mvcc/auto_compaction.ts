@@ -25,7 +25,7 @@ export class AutoCompaction {
   /** Samples of the current revision over time, about ten per `maxAgeMs`. */
   readonly #samples: { readonly atMs: number; readonly revision: number }[] = [];
 
-  /** When `due` last returned a revision. */
+  /** When `dueRevision` last returned a revision. */
   #lastCompactionMs = Number.NEGATIVE_INFINITY;
 
   /** The time and revision of the previous call. Nothing was written between that call and the current one. */
@@ -37,7 +37,7 @@ export class AutoCompaction {
   }
 
   /** Returns the revision to compact to, or undefined if no compaction is due. */
-  due(revision: number, compactRevision: number): number | undefined {
+  dueRevision(revision: number, compactRevision: number): number | undefined {
     const { maxAgeMs, maxRevisions } = this.#policy;
     let target = 0;
     // Allow 10% of slack, so that a busy store does not compact after every write.

@@ -7,7 +7,7 @@ export class DeadlineHeap<T> {
   }
 
   /** The earliest deadline, or Infinity if the heap is empty. */
-  get nextMs(): number {
+  get nextDeadlineMs(): number {
     return this.#items[0]?.atMs ?? Number.POSITIVE_INFINITY;
   }
 
@@ -27,7 +27,7 @@ export class DeadlineHeap<T> {
   }
 
   /** Removes and returns the earliest item if it is due. */
-  take(nowMs: number): T | undefined {
+  takeIfDue(nowMs: number): T | undefined {
     const items = this.#items;
     const first = items[0];
     if (first === undefined || first.atMs > nowMs) return undefined;

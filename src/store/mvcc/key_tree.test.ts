@@ -86,7 +86,7 @@ describe("KeyTree", () => {
         if (at % 2500 === 2000) pair.check("key-02000", maxKey);
       }
       pair.check("", maxKey);
-      expect(pair.tree.live).toBe(0);
+      expect(pair.tree.liveCount).toBe(0);
     }
   });
 
@@ -99,7 +99,7 @@ describe("KeyTree", () => {
         pair.model.set(name, value);
         return value;
       });
-      pair.tree.fill(names, values);
+      pair.tree.bulkLoad(names, values);
       pair.check("", maxKey);
       for (let at = 0; at < 500; at++)
         pair.put(`key-${String((at * 37) % 5000).padStart(5, "0")}x`, { number: at, live: true });

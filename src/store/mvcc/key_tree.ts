@@ -8,7 +8,7 @@ interface Leaf<V> {
   readonly names: string[];
   readonly values: V[];
   /** How many of the values are live. */
-  live: number;
+  liveCount: number;
   readonly children: undefined;
 }
 
@@ -17,7 +17,7 @@ interface Branch<V> {
   readonly names: string[];
   readonly children: Node<V>[];
   /** The number of live values in this subtree. */
-  live: number;
+  liveCount: number;
 }
 
 type Node<V> = Leaf<V> | Branch<V>;
@@ -58,11 +58,11 @@ function assertDefined<T>(value: T | undefined): T {
  */
 export class KeyTree<V> {
   readonly #isLive: (value: V) => boolean;
-  #root: Node<V> = { names: [], values: [], live: 0, children: undefined };
+  #root: Node<V> = { names: [], values: [], liveCount: 0, children: undefined };
   #size = 0;
   // The position that `locate` found.
   #leaf: Leaf<V> | undefined;
-  #at = 0;
+  #leafIndex = 0;
   #found = false;
   readonly #path: Branch<V>[] = [];
   readonly #slots: number[] = [];
@@ -73,7 +73,7 @@ export class KeyTree<V> {
   }
 
   /** Bulk-loads an empty tree. The names must be sorted. */
-  fill(names: readonly string[], values: readonly V[]): void {
+  bulkLoad(names: readonly string[], values: readonly V[]): void {
     let nodes: Node<V>[] = [];
     let lowerBounds: string[] = [];
     for (let at = 0; at < names.length; at += targetFill) {
@@ -81,7 +81,7 @@ export class KeyTree<V> {
       nodes.push({
         names: names.slice(at, at + targetFill),
         values: part,
-        live: this.#countLive(part),
+        liveCount: this.#countLive(part),
         children: undefined,
       });
       lowerBounds.push(names[at] ?? "");
@@ -91,7 +91,7 @@ export class KeyTree<V> {
       const parentLowerBounds: string[] = [];
       for (let at = 0; at < nodes.length; at += targetFill) {
         const children = nodes.slice(at, at + targetFill);
-        parents.push({ names: lowerBounds.slice(at, at + targetFill), children, live: sumLive(children) });
+        parents.push({ names: lowerBounds.slice(at, at + targetFill), children, liveCount: sumLive(children) });
         parentLowerBounds.push(lowerBounds[at] ?? "");
       }
       nodes = parents;
@@ -102,9 +102,9 @@ export class KeyTree<V> {
   }
 
   #countLive(values: readonly V[]): number {
-    let live = 0;
-    for (const value of values) if (this.#isLive(value)) live++;
-    return live;
+    let liveCount = 0;
+    for (const value of values) if (this.#isLive(value)) liveCount++;
+    return liveCount;
   }
 
   /** The number of names, including those whose value is not live. */
@@ -112,8 +112,8 @@ export class KeyTree<V> {
     return this.#size;
   }
 
-  get live(): number {
-    return this.#root.live;
+  get liveCount(): number {
+    return this.#root.liveCount;
   }
 
   get(name: string): V | undefined {
@@ -136,25 +136,25 @@ export class KeyTree<V> {
     }
     this.#depth = depth;
     this.#leaf = node;
-    this.#at = lowerBound(node.names, name);
-    this.#found = node.names[this.#at] === name;
-    return this.#found ? node.values[this.#at] : undefined;
+    this.#leafIndex = lowerBound(node.names, name);
+    this.#found = node.names[this.#leafIndex] === name;
+    return this.#found ? node.values[this.#leafIndex] : undefined;
   }
 
   /** Sets the value of `name`, which must be the name last passed to `locate`. */
   setLocated(name: string, value: V): void {
     const leaf = assertDefined(this.#leaf);
-    const before = this.#found ? leaf.values[this.#at] : undefined;
+    const before = this.#found ? leaf.values[this.#leafIndex] : undefined;
     const change = (this.#isLive(value) ? 1 : 0) - (before !== undefined && this.#isLive(before) ? 1 : 0);
     if (change !== 0) this.#adjustLiveCounts(leaf, change);
     if (this.#found) {
-      leaf.values[this.#at] = value;
+      leaf.values[this.#leafIndex] = value;
       return;
     }
-    leaf.names.splice(this.#at, 0, name);
-    leaf.values.splice(this.#at, 0, value);
+    leaf.names.splice(this.#leafIndex, 0, name);
+    leaf.values.splice(this.#leafIndex, 0, value);
     this.#size++;
-    if (leaf.names.length > maxNodeKeys) this.#splitLeaf(leaf, this.#at === leaf.names.length - 1);
+    if (leaf.names.length > maxNodeKeys) this.#splitLeaf(leaf, this.#leafIndex === leaf.names.length - 1);
     this.#leaf = undefined;
   }
 
@@ -162,8 +162,8 @@ export class KeyTree<V> {
   remove(): void {
     const leaf = assertDefined(this.#leaf);
     if (!this.#found) return;
-    const [removed] = leaf.values.splice(this.#at, 1);
-    leaf.names.splice(this.#at, 1);
+    const [removed] = leaf.values.splice(this.#leafIndex, 1);
+    leaf.names.splice(this.#leafIndex, 1);
     if (removed !== undefined && this.#isLive(removed)) this.#adjustLiveCounts(leaf, -1);
     this.#size--;
     this.#leaf = undefined;
@@ -171,8 +171,8 @@ export class KeyTree<V> {
   }
 
   #adjustLiveCounts(leaf: Leaf<V>, change: number): void {
-    leaf.live += change;
-    for (let depth = 0; depth < this.#depth; depth++) assertDefined(this.#path[depth]).live += change;
+    leaf.liveCount += change;
+    for (let depth = 0; depth < this.#depth; depth++) assertDefined(this.#path[depth]).liveCount += change;
   }
 
   /**
@@ -183,8 +183,8 @@ export class KeyTree<V> {
     const middle = append ? maxNodeKeys - 2 : maxNodeKeys >> 1;
     const names = leaf.names.splice(middle);
     const values = leaf.values.splice(middle);
-    const right: Leaf<V> = { names, values, live: this.#countLive(values), children: undefined };
-    leaf.live -= right.live;
+    const right: Leaf<V> = { names, values, liveCount: this.#countLive(values), children: undefined };
+    leaf.liveCount -= right.liveCount;
     this.#insertNode(leaf, right, append);
   }
 
@@ -204,10 +204,14 @@ export class KeyTree<V> {
       const names = branch.names.splice(middle);
       const children = branch.children.splice(middle);
       leftNode = branch;
-      rightNode = { names, children, live: sumLive(children) };
-      branch.live -= rightNode.live;
+      rightNode = { names, children, liveCount: sumLive(children) };
+      branch.liveCount -= rightNode.liveCount;
     }
-    this.#root = { names: ["", separator], children: [leftNode, rightNode], live: leftNode.live + rightNode.live };
+    this.#root = {
+      names: ["", separator],
+      children: [leftNode, rightNode],
+      liveCount: leftNode.liveCount + rightNode.liveCount,
+    };
   }
 
   /** Merges sparse nodes with a sibling and removes empty nodes, from the leaf upwards. */
@@ -229,7 +233,7 @@ export class KeyTree<V> {
       node = branch;
     }
     while (this.#root.children !== undefined && this.#root.children.length <= 1)
-      this.#root = this.#root.children[0] ?? { names: [], values: [], live: 0, children: undefined };
+      this.#root = this.#root.children[0] ?? { names: [], values: [], liveCount: 0, children: undefined };
   }
 
   #dropChild(branch: Branch<V>, slot: number): void {
@@ -249,22 +253,22 @@ export class KeyTree<V> {
 
   #countLiveBelow(name: string): number {
     let node = this.#root;
-    let live = 0;
+    let liveCount = 0;
     while (node.children !== undefined) {
       const slot = slotOf(node.names, name);
-      for (let at = 0; at < slot; at++) live += assertDefined(node.children[at]).live;
+      for (let at = 0; at < slot; at++) liveCount += assertDefined(node.children[at]).liveCount;
       node = assertDefined(node.children[slot]);
     }
     const end = lowerBound(node.names, name);
-    for (let at = 0; at < end; at++) if (this.#isLive(assertDefined(node.values[at]))) live++;
-    return live;
+    for (let at = 0; at < end; at++) if (this.#isLive(assertDefined(node.values[at]))) liveCount++;
+    return liveCount;
   }
 }
 
-function sumLive(nodes: readonly { readonly live: number }[]): number {
-  let live = 0;
-  for (const node of nodes) live += node.live;
-  return live;
+function sumLive(nodes: readonly { readonly liveCount: number }[]): number {
+  let liveCount = 0;
+  for (const node of nodes) liveCount += node.liveCount;
+  return liveCount;
 }
 
 /** Appends the contents of `right` to `left`. `bound` is the lower bound of `right`. */
@@ -276,7 +280,7 @@ function join<V>(left: Node<V>, right: Node<V>, bound: string): void {
     left.names.push(bound, ...right.names.slice(1));
     left.children.push(...right.children);
   } else throw new Error("Two nodes of different levels cannot join");
-  left.live += right.live;
+  left.liveCount += right.liveCount;
 }
 
 function scanNode<V>(

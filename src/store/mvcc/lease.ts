@@ -18,14 +18,14 @@ interface Lease {
   checkpointAtMs: number;
   /** When the lease is next checked. Heap entries for other times are stale. */
   checkAtMs: number;
-  revoking: boolean;
+  isRevoking: boolean;
   /**
    * The most recent checkpoint proposal. The promise also resolves if the proposal fails, so the checkpoint may or may
    * not be in the log.
    */
-  checkpointing: Promise<void> | undefined;
+  checkpointProposal: Promise<void> | undefined;
   /** The in-flight proposal that clears the checkpoint after a keep-alive. */
-  resetting: Promise<void> | undefined;
+  checkpointResetProposal: Promise<void> | undefined;
 }
 
 /** Functions that the lease timers call to propose Raft entries. Failed proposals are retried later. */
@@ -51,7 +51,7 @@ const maxCheckpointsPerCheck = 1000;
 
 /**
  * The lease table. The leases and their keys are replicated state, so only the state machine calls `grant`, `revoke`,
- * `checkpoint`, `move` and `restore`. The leader times the leases on its monotonic clock and proposes their revocation.
+ * `checkpoint`, `moveKey` and `restore`. The leader times the leases on its monotonic clock and proposes their revocation.
  * A new leader gives each lease its full TTL, or the time remaining at its last checkpoint.
  */
 export class Leases implements LeaseLookup {
@@ -74,7 +74,7 @@ export class Leases implements LeaseLookup {
   }
 
   /** Moves the key `name` from one lease to another. */
-  move(name: string, from: bigint, to: bigint): void {
+  moveKey(name: string, from: bigint, to: bigint): void {
     this.#leases.get(from)?.keys.delete(name);
     this.#leases.get(to)?.keys.add(name);
   }
@@ -89,9 +89,9 @@ export class Leases implements LeaseLookup {
       expiresAtMs: Number.POSITIVE_INFINITY,
       checkpointAtMs: Number.POSITIVE_INFINITY,
       checkAtMs: Number.POSITIVE_INFINITY,
-      revoking: false,
-      checkpointing: undefined,
-      resetting: undefined,
+      isRevoking: false,
+      checkpointProposal: undefined,
+      checkpointResetProposal: undefined,
     };
     this.#leases.set(id, lease);
     if (this.#isLeader) this.#start(lease, this.#clock.monotonicMs());
@@ -146,9 +146,9 @@ export class Leases implements LeaseLookup {
   #start(lease: Lease, now: number): void {
     const seconds = lease.remainingSeconds > 0 ? lease.remainingSeconds : lease.ttlSeconds;
     lease.expiresAtMs = now + seconds * 1000;
-    lease.revoking = false;
-    lease.checkpointing = undefined;
-    lease.resetting = undefined;
+    lease.isRevoking = false;
+    lease.checkpointProposal = undefined;
+    lease.checkpointResetProposal = undefined;
     this.#scheduleCheckpoint(lease, now);
   }
 
@@ -171,7 +171,7 @@ export class Leases implements LeaseLookup {
   }
 
   #armTimer(): void {
-    const atMs = Math.max(this.#checkHeap.nextMs, this.#lastCheckMs + minCheckIntervalMs);
+    const atMs = Math.max(this.#checkHeap.nextDeadlineMs, this.#lastCheckMs + minCheckIntervalMs);
     if (!this.#isLeader || atMs >= this.#wakesAtMs || this.#checkHeap.size === 0) return;
     this.#timer?.cancel();
     this.#wakesAtMs = atMs;
@@ -189,14 +189,14 @@ export class Leases implements LeaseLookup {
     const checkpoints: { id: bigint; remainingSeconds: number }[] = [];
     let revocations = 0;
     while (revocations < maxRevocationsPerCheck && checkpoints.length < maxCheckpointsPerCheck) {
-      const lease = this.#checkHeap.take(now);
+      const lease = this.#checkHeap.takeIfDue(now);
       if (lease === undefined) break;
       if (this.#leases.get(lease.id) !== lease) continue;
       // This heap entry is stale, because the lease has been rescheduled.
       if (lease.checkAtMs > now) continue;
       lease.checkAtMs = Number.POSITIVE_INFINITY;
       if (lease.expiresAtMs <= now) {
-        if (lease.revoking) continue;
+        if (lease.isRevoking) continue;
         revocations++;
         this.#expire(lease);
       } else if (lease.checkpointAtMs <= now) {
@@ -207,16 +207,16 @@ export class Leases implements LeaseLookup {
     }
     if (checkpoints.length > 0) {
       const checkpointing = this.#proposals.checkpoint(checkpoints).catch(() => undefined);
-      for (const lease of checkpointed) lease.checkpointing = checkpointing;
+      for (const lease of checkpointed) lease.checkpointProposal = checkpointing;
     }
     this.#armTimer();
   }
 
   #expire(lease: Lease): void {
-    lease.revoking = true;
+    lease.isRevoking = true;
     this.#proposals.revoke(lease.id).catch(() => {
       // The disk may be full, or leadership may have been lost. Retry while the lease exists.
-      lease.revoking = false;
+      lease.isRevoking = false;
       if (this.#leases.get(lease.id) === lease) this.#scheduleCheck(lease, this.#clock.monotonicMs() + retryMs);
     });
   }
@@ -232,21 +232,21 @@ export class Leases implements LeaseLookup {
     if (lease.expiresAtMs <= now) throw new StoreError("LeaseNotFound", `Lease ${id} has expired`);
     lease.expiresAtMs = now + lease.ttlSeconds * 1000;
     this.#scheduleCheckpoint(lease, now);
-    if (lease.remainingSeconds > 0 || lease.checkpointing !== undefined) {
-      lease.resetting ??= this.#clearCheckpoint(lease).finally(() => {
-        lease.resetting = undefined;
+    if (lease.remainingSeconds > 0 || lease.checkpointProposal !== undefined) {
+      lease.checkpointResetProposal ??= this.#clearCheckpoint(lease).finally(() => {
+        lease.checkpointResetProposal = undefined;
       });
-      await lease.resetting;
+      await lease.checkpointResetProposal;
     }
     return lease.ttlSeconds;
   }
 
   /** Clears the checkpoint. Waits for any checkpoint in flight, which must reach the log first. */
   async #clearCheckpoint(lease: Lease): Promise<void> {
-    const { checkpointing } = lease;
-    await checkpointing;
+    const { checkpointProposal } = lease;
+    await checkpointProposal;
     await this.#proposals.checkpoint([{ id: lease.id, remainingSeconds: 0 }]);
-    if (lease.checkpointing === checkpointing) lease.checkpointing = undefined;
+    if (lease.checkpointProposal === checkpointProposal) lease.checkpointProposal = undefined;
   }
 
   timeToLive(id: bigint): { grantedSeconds: number; remainingSeconds: number; keys: string[] } {

@@ -18,7 +18,7 @@ export class Version implements KeyValue {
   readonly version: number;
   readonly lease: bigint;
   /** The position among the changes of its revision (etcd's sub revision). */
-  readonly sub: number;
+  readonly subRevision: number;
   previous: Version | undefined;
 
   constructor(
@@ -28,7 +28,7 @@ export class Version implements KeyValue {
     modRevision: number,
     version: number,
     lease: bigint,
-    sub: number,
+    subRevision: number,
     previous: Version | undefined,
   ) {
     this.name = name;
@@ -37,7 +37,7 @@ export class Version implements KeyValue {
     this.modRevision = modRevision;
     this.version = version;
     this.lease = lease;
-    this.sub = sub;
+    this.subRevision = subRevision;
     this.previous = previous;
   }
 
@@ -383,14 +383,16 @@ export class Mvcc {
       mvcc.bytesInUse += sizeOf(version);
       if (version.modRevision >= compactRevision) mvcc.#history.push(version);
     }
-    mvcc.#heads.fill(names, heads);
-    mvcc.#history.sort((a, b) => (a?.modRevision ?? 0) - (b?.modRevision ?? 0) || (a?.sub ?? 0) - (b?.sub ?? 0));
+    mvcc.#heads.bulkLoad(names, heads);
+    mvcc.#history.sort(
+      (a, b) => (a?.modRevision ?? 0) - (b?.modRevision ?? 0) || (a?.subRevision ?? 0) - (b?.subRevision ?? 0),
+    );
     return mvcc;
   }
 
   /** The number of keys that currently exist. */
   get keyCount(): number {
-    return this.#heads.live;
+    return this.#heads.liveCount;
   }
 }
 

@@ -46,7 +46,7 @@ const bytesHashedPerTick = 1024 * 1024;
 export class StateMachine {
   mvcc = new Mvcc();
   readonly leases: Leases;
-  readonly hub: WatchHub;
+  readonly watchHub: WatchHub;
   readonly members = new Members();
   readonly alarms = new Alarms();
   appliedIndex = 0;
@@ -60,7 +60,7 @@ export class StateMachine {
     this.#clock = clock;
     this.#onFreed = onFreed;
     this.leases = new Leases(clock, proposals);
-    this.hub = new WatchHub(() => this.mvcc, clock);
+    this.watchHub = new WatchHub(() => this.mvcc, clock);
   }
 
   /** Replaces the state with a snapshot's. Call `hub.resume` afterwards to notify watchers. */
@@ -68,7 +68,7 @@ export class StateMachine {
     this.mvcc = Mvcc.restore(state.revision, state.compactRevision, versions);
     this.leases.restore(state.leases);
     this.mvcc.walk({ low: "", high: "\u{ffff}" }, (head) => {
-      if (!head.deleted && head.lease !== 0n) this.leases.move(head.name, 0n, head.lease);
+      if (!head.deleted && head.lease !== 0n) this.leases.moveKey(head.name, 0n, head.lease);
       return true;
     });
     this.members.restore(state.members);
@@ -154,7 +154,7 @@ export class StateMachine {
       outcome = { type: "refused", error };
     }
     const changes = this.mvcc.commit();
-    if (changes.length > 0) this.hub.publish(this.mvcc.revision, changes);
+    if (changes.length > 0) this.watchHub.publish(this.mvcc.revision, changes);
     return { session, number, outcome };
   }
 
@@ -167,14 +167,14 @@ export class StateMachine {
     switch (command.type) {
       case "txn":
         checkTerm("A transaction", command.request.term, term);
-        if (this.alarms.any) this.alarms.check(hasPut(command.request));
+        if (this.alarms.hasAny) this.alarms.check(hasPut(command.request));
         return { type: "txn", response: applyTxn(this.mvcc, this.leases, command.request) };
       case "compact":
         this.mvcc.compact(command.revision);
         this.#freeGarbage();
         return { type: "done" };
       case "leaseGrant":
-        if (this.alarms.any) this.alarms.check(true);
+        if (this.alarms.hasAny) this.alarms.check(true);
         this.leases.grant(command.id, command.ttlSeconds);
         return { type: "done" };
       case "leaseRevoke":

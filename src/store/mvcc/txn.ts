@@ -13,7 +13,7 @@ import { type Mvcc, type Span, spanContains, spanOf, type Version } from "./mvcc
 export interface LeaseLookup {
   has(id: bigint): boolean;
   /** Moves the key `name` from one lease to another. 0n means no lease. */
-  move(name: string, from: bigint, to: bigint): void;
+  moveKey(name: string, from: bigint, to: bigint): void;
 }
 
 /** The maximum total of comparisons and operations, including nested ones. etcd's default is 128 per branch. */
@@ -254,12 +254,12 @@ function executeOperation(
       const lease = operation.ignoreLease && existing !== undefined ? existing.lease : (operation.lease ?? 0n);
       const previous = mvcc.put(name, value, lease);
       const previousLease = previous?.lease ?? 0n;
-      if (previousLease !== lease) leases.move(name, previousLease, lease);
+      if (previousLease !== lease) leases.moveKey(name, previousLease, lease);
       return operation.previous && previous !== undefined ? { type: "put", previous } : { type: "put" };
     }
     case "deleteRange": {
       const deletedVersions = mvcc.deleteRange(spanOf(operation));
-      for (const version of deletedVersions) if (version.lease !== 0n) leases.move(version.name, version.lease, 0n);
+      for (const version of deletedVersions) if (version.lease !== 0n) leases.moveKey(version.name, version.lease, 0n);
       return {
         type: "deleteRange",
         deleted: deletedVersions.length,

@@ -37,7 +37,7 @@ export class WatchHub {
       request,
       listener,
       span: spanOf(request),
-      next: start > 0 ? start : this.#mvcc().revision + 1,
+      nextRevision: start > 0 ? start : this.#mvcc().revision + 1,
       progressRequested: false,
       cancelled: false,
     };
@@ -80,28 +80,28 @@ export class WatchHub {
     const lagging = new WatcherIndex();
     let from = Number.POSITIVE_INFINITY;
     for (const watcher of [...this.#unsynced]) {
-      if (watcher.next < mvcc.compactRevision) {
+      if (watcher.nextRevision < mvcc.compactRevision) {
         // Cancel first, because the listener may re-enter the hub, such as to start another watch.
         this.#cancel(watcher);
         watcher.listener.ended(
           new StoreError(
             "Compacted",
-            `Cannot watch from revision ${watcher.next}: revisions before ${mvcc.compactRevision} are compacted`,
+            `Cannot watch from revision ${watcher.nextRevision}: revisions before ${mvcc.compactRevision} are compacted`,
             { compactRevision: mvcc.compactRevision },
           ),
         );
-      } else if (watcher.next > mvcc.revision) this.#markSynced(watcher);
+      } else if (watcher.nextRevision > mvcc.revision) this.#markSynced(watcher);
       else {
         lagging.add(watcher);
-        from = Math.min(from, watcher.next);
+        from = Math.min(from, watcher.nextRevision);
       }
     }
     if (lagging.size === 0) return;
     const next = this.#sendHistory(mvcc, lagging, from);
     for (const watcher of lagging.watchers()) {
       if (watcher.cancelled) continue;
-      watcher.next = Math.max(watcher.next, next);
-      if (watcher.next > mvcc.revision) this.#markSynced(watcher);
+      watcher.nextRevision = Math.max(watcher.nextRevision, next);
+      if (watcher.nextRevision > mvcc.revision) this.#markSynced(watcher);
     }
     if (this.#unsynced.size === 0) return;
     this.#catchUpTimer ??= this.#clock.schedule(0, () => {
@@ -196,8 +196,8 @@ function deliver(group: WatcherGroup, revision: number, versions: readonly Versi
   let eventsWithPrevious: readonly WatchEvent[] | undefined;
   let calls = 0;
   for (const watcher of group.watchers) {
-    if (watcher.cancelled || revision < watcher.next) continue;
-    watcher.next = revision + 1;
+    if (watcher.cancelled || revision < watcher.nextRevision) continue;
+    watcher.nextRevision = revision + 1;
     const { filter, previous } = watcher.request;
     let events: readonly WatchEvent[];
     if (previous === true) {

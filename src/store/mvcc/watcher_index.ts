@@ -7,7 +7,7 @@ export interface Watcher {
   readonly listener: WatchListener;
   readonly span: Span;
   /** The first revision that has not been delivered. */
-  next: number;
+  nextRevision: number;
   progressRequested: boolean;
   cancelled: boolean;
 }

@@ -180,7 +180,7 @@ export async function fillStore(
     snapshot: { index, term: state.term },
   });
   await wal.append({ hardState: { term, vote, commit: index }, entries: [] });
-  await wal.prepared();
+  await wal.waitForNextSegment();
   await wal.close();
 }
 
@@ -237,7 +237,7 @@ async function readIntactLog(disk: Disk, path: string, snapshot: LoadedSnapshot)
     if (header === undefined) return undefined;
     const { hardState, entries } = replayBatches(segments, snapshot.state, path);
     const { clusterId, memberId } = header;
-    return { clusterId, memberId, hardState, entries, lastSeen: 0, endIsBroken: false };
+    return { clusterId, memberId, hardState, entries, highestSeenIndex: 0, isTailDamaged: false };
   } catch (error) {
     // The caller then salvages the intact part.
     if (error instanceof StoreError || error instanceof DiskError) return undefined;
@@ -265,9 +265,9 @@ async function newestIntactSnapshot(disk: Disk, directory: string): Promise<Load
 }
 
 function lossOf(salvage: Salvage, lastIndex: number): Loss | undefined {
-  if (salvage.lastSeen > lastIndex)
-    return { from: lastIndex + 1, through: salvage.endIsBroken ? undefined : salvage.lastSeen };
-  return salvage.endIsBroken ? { from: lastIndex + 1, through: undefined } : undefined;
+  if (salvage.highestSeenIndex > lastIndex)
+    return { from: lastIndex + 1, through: salvage.isTailDamaged ? undefined : salvage.highestSeenIndex };
+  return salvage.isTailDamaged ? { from: lastIndex + 1, through: undefined } : undefined;
 }
 
 async function removeFiles(disk: Disk, directory: string): Promise<void> {

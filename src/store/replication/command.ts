@@ -1,4 +1,4 @@
-import { ByteReader, ByteWriter, pick } from "../bytes.ts";
+import { ByteReader, ByteWriter, enumValueAt } from "../bytes.ts";
 import { type MemberChange, readMember, writeMember } from "../membership/members.ts";
 import { type AlarmChange, alarmKinds } from "../mvcc/alarms.ts";
 import type { Compare, KeyRange, Operation, RangeRequest, TxnRequest } from "../store.ts";
@@ -125,7 +125,7 @@ export function encodeProposal(proposal: Proposal): Uint8Array {
       writer.u64(command.member);
       break;
   }
-  return writer.take();
+  return writer.copy();
 }
 
 /** Returns the kind of an encoded proposal. Throws RangeError for a format or kind from a newer release. */
@@ -178,7 +178,7 @@ function readCommand(reader: ByteReader, type: (typeof kinds)[number]): Command 
     case "memberReplace":
       return { type, id: reader.u64(), member: readMember(reader) };
     case "alarm":
-      return { type, raised: reader.u8() !== 0, alarm: pick(alarmKinds, reader.u8()), member: reader.u64() };
+      return { type, raised: reader.u8() !== 0, alarm: enumValueAt(alarmKinds, reader.u8()), member: reader.u64() };
   }
 }
 
@@ -228,8 +228,8 @@ function writeCompare(writer: ByteWriter, compare: Compare): void {
 }
 
 function readCompare(reader: ByteReader): Compare {
-  const target = pick(targets, reader.u8());
-  const result = pick(compareOperators, reader.u8());
+  const target = enumValueAt(targets, reader.u8());
+  const result = enumValueAt(compareOperators, reader.u8());
   const span = readKeyRange(reader);
   if (target === "value") return { ...span, result, target, operand: reader.bytes() };
   if (target === "lease") return { ...span, result, target, operand: reader.i64() };
@@ -268,7 +268,7 @@ function writeOperation(writer: ByteWriter, operation: Operation): void {
 }
 
 function readOperation(reader: ByteReader): Operation {
-  const type = pick(operations, reader.u8());
+  const type = enumValueAt(operations, reader.u8());
   switch (type) {
     case "range":
       return { type, request: readRange(reader) };
@@ -322,5 +322,8 @@ function readRange(reader: ByteReader): RangeRequest {
     maxCreateRevision: reader.varint(),
   };
   if ((flags & 4) === 0) return request;
-  return { ...request, sort: { by: pick(sortKeys, reader.u8()), order: reader.u8() === 0 ? "ascend" : "descend" } };
+  return {
+    ...request,
+    sort: { by: enumValueAt(sortKeys, reader.u8()), order: reader.u8() === 0 ? "ascend" : "descend" },
+  };
 }

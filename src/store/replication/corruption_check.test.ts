@@ -84,7 +84,7 @@ describe("the corruption check", () => {
   }
 
   async function startThreeMembers(): Promise<[StoreCluster, StoreMachine, StoreMachine, StoreMachine]> {
-    cluster = await createCluster(3, 1, { compareStatesMs: 10_000 });
+    cluster = await createCluster(3, 1, { corruptionCheckIntervalMs: 10_000 });
     for (let at = 0; at < 50; at++) await cluster.wait(put(cluster.leader().store, `k${at}`, "1"));
     const leader = cluster.leader();
     const [second, third] = cluster.followers();
@@ -149,7 +149,7 @@ describe("the corruption check", () => {
   });
 
   test("raises no false alarm for a member that lags, compacts later or started from a snapshot", async () => {
-    cluster = await createCluster(2, 1, { compareStatesMs: 300, snapshotBytes: 20_000 });
+    cluster = await createCluster(2, 1, { corruptionCheckIntervalMs: 300, snapshotBytes: 20_000 });
     cluster.network.slow("n1", "n2", [1, 400]);
     const leader = cluster.leader();
     const hashCount = countHashes();

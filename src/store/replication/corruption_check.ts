@@ -51,7 +51,7 @@ export interface CorruptionCheckOptions {
   readonly clock: Clock;
   readonly log: Log;
   /** The minimum interval between checks. */
-  readonly everyMs: number;
+  readonly intervalMs: number;
   /** Hashes this member's state. */
   hash(point: StatePoint): Promise<StateHash>;
   /** Requests another member's hash. */
@@ -76,7 +76,7 @@ const maxTimeFraction = 1 / 100;
  */
 export class CorruptionCheck {
   readonly #options: CorruptionCheckOptions;
-  #nextMs: number | undefined;
+  #nextCheckAtMs: number | undefined;
   #comparedRevision = 0;
   #inProgress = false;
 
@@ -86,15 +86,15 @@ export class CorruptionCheck {
 
   /** Resets the schedule while this member is not the leader. */
   reset(): void {
-    this.#nextMs = undefined;
+    this.#nextCheckAtMs = undefined;
   }
 
   /** Starts a check if one is due. The leader may call this at any rate. */
-  maintain(view: () => CorruptionCheckView): void {
-    const { clock, everyMs, log } = this.#options;
+  startIfDue(view: () => CorruptionCheckView): void {
+    const { clock, intervalMs, log } = this.#options;
     const now = clock.monotonicMs();
-    this.#nextMs ??= now + everyMs;
-    if (this.#inProgress || now < this.#nextMs) return;
+    this.#nextCheckAtMs ??= now + intervalMs;
+    if (this.#inProgress || now < this.#nextCheckAtMs) return;
     const { members, point, alarms } = view();
     if (members.length < 2) return;
     if (point.revision === this.#comparedRevision && alarms.every(({ alarm }) => alarm !== "CORRUPT")) return;
@@ -104,8 +104,8 @@ export class CorruptionCheck {
       .finally(() => {
         this.#inProgress = false;
         const finishedMs = clock.monotonicMs();
-        if (this.#nextMs !== undefined)
-          this.#nextMs = finishedMs + Math.max(everyMs, (finishedMs - now) / maxTimeFraction);
+        if (this.#nextCheckAtMs !== undefined)
+          this.#nextCheckAtMs = finishedMs + Math.max(intervalMs, (finishedMs - now) / maxTimeFraction);
       });
   }
 

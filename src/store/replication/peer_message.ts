@@ -1,5 +1,5 @@
 import type { ConfState, Entry, Message, SnapshotMeta } from "../../raft/types.ts";
-import { ByteReader, ByteWriter, pick } from "../bytes.ts";
+import { ByteReader, ByteWriter, enumValueAt } from "../bytes.ts";
 import type { Member } from "../cluster.ts";
 import { readMember, writeMember } from "../membership/members.ts";
 import { StoreError, storeErrorCodes } from "../store.ts";
@@ -234,7 +234,7 @@ export function encodeFrame(frame: PeerFrame): Uint8Array {
       writeMembers(writer, frame.members);
       break;
   }
-  return writer.take();
+  return writer.copy();
 }
 
 /** Throws RangeError if the bytes are not a valid frame of this format version. */
@@ -243,7 +243,7 @@ export function decodeFrame(bytes: Uint8Array): PeerFrame {
   const version = reader.u8();
   if (version !== peerFormatVersion)
     throw new RangeError(`a peer uses format version ${version}, but this release uses version ${peerFormatVersion}`);
-  const kind = pick(frameKinds, reader.u8());
+  const kind = enumValueAt(frameKinds, reader.u8());
   switch (kind) {
     case "raft":
       return { kind, message: readMessage(reader) };
@@ -264,7 +264,7 @@ export function decodeFrame(bytes: Uint8Array): PeerFrame {
     case "version":
       return { kind, version: reader.varint(), asks: reader.u8() !== 0 };
     case "disk":
-      return { kind, state: pick(diskStates, reader.u8()), directory: decoder.decode(reader.bytes()) };
+      return { kind, state: enumValueAt(diskStates, reader.u8()), directory: decoder.decode(reader.bytes()) };
     case "call":
       return { kind, number: reader.varint(), call: readCall(reader) };
     case "answer":
@@ -280,7 +280,7 @@ export function decodeFrame(bytes: Uint8Array): PeerFrame {
         bytes: reader.bytes(),
       };
     case "snapshotProgress":
-      return { kind, index: reader.varint(), offset: reader.varint(), state: pick(progressStates, reader.u8()) };
+      return { kind, index: reader.varint(), offset: reader.varint(), state: enumValueAt(progressStates, reader.u8()) };
     case "members":
       return { kind, index: reader.varint(), members: readMembers(reader) };
   }
@@ -348,7 +348,7 @@ function readEntries(reader: ByteReader, first: number): Entry[] {
     entries.push({
       index: first + at,
       term: reader.varint(),
-      type: pick(entryTypes, reader.u8()),
+      type: enumValueAt(entryTypes, reader.u8()),
       data: reader.bytes(),
     });
   return entries;
@@ -428,7 +428,7 @@ function writeMessage(writer: ByteWriter, message: Message): void {
 }
 
 function readMessage(reader: ByteReader): Message {
-  const type = pick(messageTypes, reader.u8());
+  const type = enumValueAt(messageTypes, reader.u8());
   const envelope = { from: reader.u64(), to: reader.u64(), term: reader.varint() };
   switch (type) {
     case "appendEntries": {
@@ -485,7 +485,7 @@ function readMessage(reader: ByteReader): Message {
       return { ...envelope, type };
     case "propose": {
       const entries = reader.list(() => ({
-        type: pick(entryTypes, reader.u8()),
+        type: enumValueAt(entryTypes, reader.u8()),
         data: reader.bytes(),
       }));
       return { ...envelope, type, entries };
@@ -523,7 +523,7 @@ function writeCall(writer: ByteWriter, call: PeerRequest): void {
 }
 
 function readCall(reader: ByteReader): PeerRequest {
-  const type = pick(callTypes, reader.u8());
+  const type = enumValueAt(callTypes, reader.u8());
   switch (type) {
     case "opaque":
       return { type, bytes: Uint8Array.from(reader.bytes()) };
@@ -549,7 +549,7 @@ function writeError(writer: ByteWriter, error: StoreError): void {
 }
 
 function readError(reader: ByteReader): StoreError {
-  const code = pick(storeErrorCodes, reader.u8());
+  const code = enumValueAt(storeErrorCodes, reader.u8());
   const message = decoder.decode(reader.bytes());
   const compactRevision = reader.varint();
   return new StoreError(code, message, compactRevision > 0 ? { compactRevision } : {});
@@ -587,7 +587,7 @@ function writeResponse(writer: ByteWriter, response: PeerResponse): void {
 }
 
 function readResponse(reader: ByteReader): PeerResponse {
-  const type = pick(responseTypes, reader.u8());
+  const type = enumValueAt(responseTypes, reader.u8());
   switch (type) {
     case "opaque":
       return { type, bytes: Uint8Array.from(reader.bytes()) };

@@ -77,8 +77,8 @@ async function openPeers(members: readonly Member[], callGate?: Promise<void>) {
         await callGate;
         return { type: "done" };
       },
-      lost: () => undefined,
-      found: () => undefined,
+      onDisconnected: () => undefined,
+      onConnected: () => undefined,
     },
   });
   peers.setMembers(members);

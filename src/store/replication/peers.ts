@@ -14,9 +14,9 @@ export interface PeerInbox {
   /** Handles a request. `publicKey` identifies the sender, which may no longer be a member. */
   call(publicKey: string, call: PeerRequest): Promise<PeerResponse>;
   /** The last connection to a member has closed. */
-  lost(id: bigint): void;
+  onDisconnected(id: bigint): void;
   /** A member has connected or reconnected. */
-  found(id: bigint): void;
+  onConnected(id: bigint): void;
 }
 
 interface PendingCall {
@@ -62,14 +62,14 @@ export class Peers {
   /** The ID of the witness that is backed by external storage (a register) instead of a process, if any. */
   #registerId: bigint | undefined;
   #isClosed = false;
-  readonly #keys = new Map<bigint, string>();
-  readonly #ids = new Map<string, bigint>();
+  readonly #keysById = new Map<bigint, string>();
+  readonly #idsByKey = new Map<string, bigint>();
   /** The keys of the voting members. */
-  #voters: ReadonlySet<string> = new Set();
+  #voterKeys: ReadonlySet<string> = new Set();
   /**
    * The keys of the witnesses. Witness hosts hold no cluster secret, so they may not write, read or act as the leader.
    */
-  #witnesses: ReadonlySet<string> = new Set();
+  #witnessKeys: ReadonlySet<string> = new Set();
   readonly #pendingCalls = new Map<number, PendingCall>();
   #nextCallNumber = 1;
   /**
@@ -131,13 +131,13 @@ export class Peers {
     this.#registerId = members.find(({ publicKey }) => publicKey === registerKey)?.id;
     const nonPeerKeys = ["", registerKey, this.#selfKey];
     const others = members.filter(({ publicKey }) => !nonPeerKeys.includes(publicKey));
-    this.#voters = new Set(others.filter(({ role }) => role !== "learner").map(({ publicKey }) => publicKey));
-    this.#witnesses = new Set(others.filter(({ role }) => role === "witness").map(({ publicKey }) => publicKey));
-    this.#keys.clear();
-    this.#ids.clear();
+    this.#voterKeys = new Set(others.filter(({ role }) => role !== "learner").map(({ publicKey }) => publicKey));
+    this.#witnessKeys = new Set(others.filter(({ role }) => role === "witness").map(({ publicKey }) => publicKey));
+    this.#keysById.clear();
+    this.#idsByKey.clear();
     for (const { id, publicKey } of others) {
-      this.#keys.set(id, publicKey);
-      this.#ids.set(publicKey, id);
+      this.#keysById.set(id, publicKey);
+      this.#idsByKey.set(publicKey, id);
       if (!this.#connectionCounts.has(publicKey) && !this.#disconnectedPeers.has(publicKey))
         this.#disconnectedPeers.set(publicKey, { sinceMs: this.#clock.monotonicMs(), wasThere: false });
     }
@@ -147,7 +147,7 @@ export class Peers {
   }
 
   knows(publicKey: string): boolean {
-    return this.#ids.has(publicKey);
+    return this.#idsByKey.has(publicKey);
   }
 
   send(message: Message): boolean {
@@ -157,13 +157,13 @@ export class Peers {
   /** Returns false and drops the frame if the peer is not connected or its send queue is full. */
   sendFrame(to: bigint, frame: PeerFrame): boolean {
     if (to === this.#registerId) return frame.kind === "raft" && this.#register?.send(frame.message) === true;
-    const key = this.#keys.get(to);
+    const key = this.#keysById.get(to);
     return key !== undefined && this.#network.send(key, encodeFrame(frame));
   }
 
   connections(): MemberConnection[] {
     const status = this.#network.status();
-    const connections = [...this.#keys].map(([id, key]) => {
+    const connections = [...this.#keysById].map(([id, key]) => {
       const found = status.find(({ publicKey }) => publicKey === key);
       const { connected = false, address, roundTripMs, hasOurKey, clone } = found ?? {};
       const disconnection = connected ? undefined : this.#disconnectedPeers.get(key);
@@ -182,13 +182,14 @@ export class Peers {
    * Whether a majority of the other voters reject this member, and no peer accepts it. Rejection by a minority proves
    * nothing, because those voters may not have applied this member's addition yet.
    */
-  get isShutOut(): boolean {
-    const members = this.#network.status().filter(({ publicKey }) => this.#ids.has(publicKey));
+  get isRejectedByPeers(): boolean {
+    const members = this.#network.status().filter(({ publicKey }) => this.#idsByKey.has(publicKey));
     const rejecting = members.filter(
-      ({ publicKey, refuses, hasOurKey }) => (refuses || hasOurKey) && this.#voters.has(publicKey),
+      ({ publicKey, refuses, hasOurKey }) => (refuses || hasOurKey) && this.#voterKeys.has(publicKey),
     );
     return (
-      rejecting.length > this.#voters.size / 2 && !members.some(({ connected, hasOurKey }) => connected && !hasOurKey)
+      rejecting.length > this.#voterKeys.size / 2 &&
+      !members.some(({ connected, hasOurKey }) => connected && !hasOurKey)
     );
   }
 
@@ -221,7 +222,7 @@ export class Peers {
       this.#log.warn("ignoring an unreadable message from a peer", { peer: from, error: describeError(error) });
       return;
     }
-    if (this.#witnesses.has(from) && !isAllowedFromWitness(frame)) {
+    if (this.#witnessKeys.has(from) && !isAllowedFromWitness(frame)) {
       this.#log.warn("ignoring a message that a witness is not allowed to send", {
         peer: from,
         kind: frame.kind === "raft" ? frame.message.type : frame.kind,
@@ -233,10 +234,11 @@ export class Peers {
       return;
     }
     if (frame.kind === "raft" && !this.#acceptSenderId(from, frame.message.from)) return;
-    const id = this.#ids.get(from);
+    const id = this.#idsByKey.get(from);
     if (id === undefined) return;
     // A witness must not be able to complete a call to another member.
-    if (frame.kind === "answer" && this.#witnesses.has(from) && this.#pendingCalls.get(frame.number)?.to !== id) return;
+    if (frame.kind === "answer" && this.#witnessKeys.has(from) && this.#pendingCalls.get(frame.number)?.to !== id)
+      return;
     if (frame.kind === "answer") this.#takePendingCall(frame.number)?.resolve(frame.answer);
     else if (frame.kind !== "raft") this.#inbox.frame(id, frame);
     else this.#inbox.raft(frame.message);
@@ -247,13 +249,13 @@ export class Peers {
    * rejoined in a log entry that this member has not applied yet. A sender may never use another member's ID.
    */
   #acceptSenderId(key: string, id: bigint): boolean {
-    const ownerKey = this.#keys.get(id);
+    const ownerKey = this.#keysById.get(id);
     if (ownerKey !== undefined && ownerKey !== key) return false;
     if (ownerKey === undefined) {
-      if (!this.#ids.has(key)) return false;
-      this.#keys.set(id, key);
+      if (!this.#idsByKey.has(key)) return false;
+      this.#keysById.set(id, key);
     }
-    this.#ids.set(key, id);
+    this.#idsByKey.set(key, id);
     return true;
   }
 
@@ -277,17 +279,17 @@ export class Peers {
   connected(publicKey: string): void {
     this.#connectionCounts.set(publicKey, (this.#connectionCounts.get(publicKey) ?? 0) + 1);
     this.#disconnectedPeers.delete(publicKey);
-    const id = this.#ids.get(publicKey);
-    if (id !== undefined) this.#inbox.found(id);
+    const id = this.#idsByKey.get(publicKey);
+    if (id !== undefined) this.#inbox.onConnected(id);
   }
 
   disconnected(publicKey: string): void {
     this.#disconnectedPeers.set(publicKey, { sinceMs: this.#clock.monotonicMs(), wasThere: true });
-    const id = this.#ids.get(publicKey);
+    const id = this.#idsByKey.get(publicKey);
     if (id === undefined) return;
     for (const [number, { to }] of [...this.#pendingCalls])
       if (to === id) this.#takePendingCall(number)?.reject(unreachableError(id));
-    this.#inbox.lost(id);
+    this.#inbox.onDisconnected(id);
   }
 
   async close(): Promise<void> {

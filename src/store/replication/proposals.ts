@@ -80,7 +80,7 @@ export class Proposals {
   }
 
   /** Fails a proposal that is known not to have committed in `term`. Does nothing if it has been resubmitted since. */
-  rejected(number: number, error: StoreError, term = 0): void {
+  reject(number: number, error: StoreError, term = 0): void {
     if (this.#pending.get(number)?.term === term) this.#take(number)?.reject(error);
   }
 
@@ -92,7 +92,7 @@ export class Proposals {
     const proposal = this.#pending.list().find((candidate) => candidate.offer === offer);
     if (proposal === undefined) return;
     if (error === undefined) this.requeue(proposal.number, term);
-    else this.rejected(proposal.number, error, term);
+    else this.reject(proposal.number, error, term);
   }
 
   /** The pending offers to the leader of `term`, for resending under the same numbers. */
@@ -185,7 +185,7 @@ export class ProposalDeduplicator {
    * Returns the earlier decision on this offer. If there is none, records the offer as accepted ("taken") and returns
    * "new".
    */
-  take(session: bigint, term: number, offer: number): Rejection | "taken" | "new" {
+  recordOffer(session: bigint, term: number, offer: number): Rejection | "taken" | "new" {
     if (term !== this.#term) {
       this.#term = term;
       this.#offers.clear();
@@ -207,7 +207,7 @@ export class ProposalDeduplicator {
   }
 
   /** Changes the decision on an offer to a rejection, which is final for this term. */
-  rejected(session: bigint, offer: number, rejection: Rejection): void {
+  reject(session: bigint, offer: number, rejection: Rejection): void {
     this.#offers.get(session)?.set(offer, rejection);
   }
 }

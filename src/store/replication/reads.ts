@@ -46,7 +46,7 @@ export class Reads {
   }
 
   /** Sends the requests that were waiting for a leader. */
-  leaderFound(tick: number): void {
+  onLeaderFound(tick: number): void {
     for (const read of this.#pending.list())
       if (read.sentAtTick === undefined && this.#requestIndex(read.context)) read.sentAtTick = tick;
   }

@@ -143,7 +143,7 @@ export class Replica {
   #hasReconnected = false;
   readonly #discovery: PeerDiscovery;
   /** The tick at which peers started to address this member only by a different ID. */
-  #foreignIdSince: number | undefined;
+  #foreignIdSinceTick: number | undefined;
   #isMarkingRejoin = false;
   /** Whether the last replicated entries were dropped for lack of space, so that this member is falling behind. */
   #isDiskFull = false;
@@ -158,7 +158,7 @@ export class Replica {
   #applyTimer: Timer | undefined;
   #appendInFlight: Promise<void> | undefined;
   /** Reserves WAL space for new entries. Unrelated to Kubernetes admission. */
-  readonly #admission: Admission;
+  readonly #walAdmission: Admission;
   readonly #snapshotter: Snapshotter;
   #wasLeader = false;
   #knownLeader: MemberId = noMember;
@@ -176,10 +176,10 @@ export class Replica {
     this.clusterId = contents.clusterId;
     this.memberId = contents.memberId;
     this.wal = contents.wal;
-    this.#admission = new Admission({
+    this.#walAdmission = new Admission({
       wal: this.wal,
       checkAlive: () => this.checkAlive(),
-      write: () => this.schedulePump(),
+      scheduleWrite: () => this.schedulePump(),
       appendInFlight: () => this.#appendInFlight,
       describeFullDisk: () => this.#fullDiskMessage(),
     });
@@ -220,7 +220,7 @@ export class Replica {
           .withChanges(changeEntries.map(({ data }) => decodeProposal(data).command).filter(isMemberChange))
           .conf(),
     });
-    if (index > 0) this.raft.snapshotMade({ index, term, conf });
+    if (index > 0) this.raft.recordSnapshot({ index, term, conf });
     let logBytes = 0;
     for (const entry of contents.entries) logBytes += entry.data.length + entryOverhead;
     const { clusterId, memberId, state, wal, raft } = this;
@@ -241,12 +241,12 @@ export class Replica {
         raft: (message) => this.#receive(message),
         frame: (from, frame) => this.#receiveFrame(from, frame),
         call: (publicKey, call) => this.#handleCall(publicKey, call),
-        lost: (id) => this.#onPeerDisconnected(id),
-        found: (id) => this.#onPeerConnected(id),
+        onDisconnected: (id) => this.#onPeerDisconnected(id),
+        onConnected: (id) => this.#onPeerConnected(id),
       },
       state: () => ({ members: this.state.members.list(), index: this.state.appliedIndex }),
-      isStopped: () => this.stopped !== undefined,
-      opened: () => this.#runTicker(),
+      isStopped: () => this.stopError !== undefined,
+      onOpened: () => this.#runTicker(),
     });
     this.#versions = new PeerVersions(
       options.versions ?? ownVersions,
@@ -258,12 +258,12 @@ export class Replica {
       log: options.log,
       directory: options.directory,
       send: (to, frame) => this.peers?.sendFrame(to, frame) ?? false,
-      sent: (to, delivered) => {
+      onSent: (to, delivered) => {
         this.raft.reportSnapshot(to, delivered);
         this.schedulePump();
       },
       onCorrupt: () => this.#snapshotter.begin(),
-      received: (message) => {
+      onReceived: (message) => {
         this.raft.step(message);
         this.schedulePump();
       },
@@ -284,8 +284,8 @@ export class Replica {
   }
 
   /** Called once the state includes everything acknowledged before startup. */
-  caughtUp(): void {
-    this.#discovery.caughtUp();
+  markCaughtUp(): void {
+    this.#discovery.markCaughtUp();
   }
 
   get peers(): Peers | undefined {
@@ -297,7 +297,7 @@ export class Replica {
   }
 
   get isLeader(): boolean {
-    return this.stopped === undefined && this.raft.role === "leader";
+    return this.stopError === undefined && this.raft.role === "leader";
   }
 
   /** The size of the WAL and the snapshots. */
@@ -305,13 +305,13 @@ export class Replica {
     return this.wal.bytesOnDisk + this.#snapshotter.bytesOnDisk;
   }
 
-  get stopped(): StoreError | undefined {
+  get stopError(): StoreError | undefined {
     return this.#failure ?? (this.#closed ? new StoreError("Unavailable", "The store is closed") : undefined);
   }
 
   checkAlive(): void {
-    const { stopped } = this;
-    if (stopped !== undefined) throw stopped;
+    const { stopError } = this;
+    if (stopError !== undefined) throw stopError;
   }
 
   /** Throws Unavailable if there has been no leader for longer than an election takes, so that requests fail fast. */
@@ -325,7 +325,7 @@ export class Replica {
 
   /** Explains to a client why there is no leader, and what to do. */
   noLeaderReason(): string {
-    if (this.peers?.isShutOut === true) return rejectedByPeersText;
+    if (this.peers?.isRejectedByPeers === true) return rejectedByPeersText;
     const forMs = this.#options.clock.monotonicMs() - this.#leaderlessSinceMs;
     const quorumDetails = lostQuorumText(this.state.members.list(), this.peers?.connections() ?? [], this.memberId);
     return `There has been no leader for ${roundedDuration(forMs)}, so writes and consistent reads fail: ${quorumDetails}`;
@@ -408,7 +408,7 @@ export class Replica {
       nowMs < this.#nextTransferAtMs
     )
       return;
-    if (!this.raft.handOver()) return;
+    if (!this.raft.transferLeadershipToBest()) return;
     this.#nextTransferAtMs = nowMs + transferRetryMs;
     this.#log.warn("the disk is full; transferring leadership to another member");
   }
@@ -441,7 +441,7 @@ export class Replica {
     if (data.length > limit)
       throw new StoreError("TooLarge", `A request of ${data.length} bytes is too large: at most ${limit} are allowed`);
     const cost = data.length + entryOverhead;
-    if (this.raft.role === "leader" && !this.#admission.hasSpace(cost)) await this.#admission.makeSpace(cost);
+    if (this.raft.role === "leader" && !this.#walAdmission.hasSpace(cost)) await this.#walAdmission.waitForSpace(cost);
     const { promise, resolve, reject } = Promise.withResolvers<Outcome>();
     const deadlineMs = this.#options.clock.monotonicMs() + this.#options.requestTimeoutMs;
     const isMembershipChange = isMemberChange(command);
@@ -467,7 +467,7 @@ export class Replica {
       this.#options.checkChange(decodeProposal(data).command);
     }
     if (this.raft.propose(data, isMembershipChange ? "confChange" : "normal") !== "appended") return false;
-    this.#admission.reserve(data.length + entryOverhead);
+    this.#walAdmission.reserve(data.length + entryOverhead);
     return true;
   }
 
@@ -494,14 +494,14 @@ export class Replica {
     const { term, leader } = this.raft;
     if (this.raft.role === "leader") {
       for (const proposal of unsubmittedProposals) {
-        const hasSpace = this.#admission.hasSpace(proposal.data.length + entryOverhead);
+        const hasSpace = this.#walAdmission.hasSpace(proposal.data.length + entryOverhead);
         try {
           if (hasSpace && this.#offerToRaft(proposal.data, proposal.change))
             this.#proposals.markSubmitted(proposal, term);
           else this.#proposals.requeue(proposal.number);
         } catch (error) {
           if (!(error instanceof StoreError)) throw error;
-          this.#proposals.rejected(proposal.number, error);
+          this.#proposals.reject(proposal.number, error);
         }
       }
       return;
@@ -532,14 +532,14 @@ export class Replica {
    * Appends forwarded proposals if this member is still the leader of `term`. A former leader does not reply, because
    * it may have appended them earlier. The sender learns the outcome from the first entry of a later term.
    */
-  async #takeForwarded(from: MemberId, { term, session, proposals }: ForwardedProposals): Promise<void> {
+  async #appendForwarded(from: MemberId, { term, session, proposals }: ForwardedProposals): Promise<void> {
     for (const { number, change, data } of proposals) {
       if (!this.#isLeaderIn(term)) break;
-      const previousResult = this.#deduplicator.take(session, term, number);
+      const previousResult = this.#deduplicator.recordOffer(session, term, number);
       if (previousResult === "taken") continue;
       const rejection = previousResult === "new" ? await this.#tryForwarded(term, change, data) : previousResult;
       if (rejection === undefined) continue;
-      this.#deduplicator.rejected(session, number, rejection);
+      this.#deduplicator.reject(session, number, rejection);
       this.peers?.sendFrame(from, { kind: "proposalRefused", number, term, error: rejection.error, session });
     }
     this.schedulePump();
@@ -549,7 +549,7 @@ export class Replica {
   async #tryForwarded(term: number, isMembershipChange: boolean, data: Uint8Array): Promise<Rejection | undefined> {
     try {
       const cost = data.length + entryOverhead;
-      if (!this.#admission.hasSpace(cost)) await this.#admission.makeSpace(cost);
+      if (!this.#walAdmission.hasSpace(cost)) await this.#walAdmission.waitForSpace(cost);
       return this.#isLeaderIn(term) && this.#offerToRaft(data, isMembershipChange) ? undefined : { error: undefined };
     } catch (cause) {
       const error =
@@ -559,7 +559,7 @@ export class Replica {
   }
 
   #isLeaderIn(term: number): boolean {
-    return this.raft.role === "leader" && this.raft.term === term && this.stopped === undefined;
+    return this.raft.role === "leader" && this.raft.term === term && this.stopError === undefined;
   }
 
   /**
@@ -574,8 +574,8 @@ export class Replica {
 
   /** Like `readBarrier`, but waits for the full request timeout instead of failing fast without a leader. */
   awaitLeader(): Promise<void> {
-    const { stopped } = this;
-    if (stopped !== undefined) return Promise.reject(stopped);
+    const { stopError } = this;
+    if (stopError !== undefined) return Promise.reject(stopError);
     const barrier = this.#reads.barrier(this.#options.clock.monotonicMs() + this.#options.requestTimeoutMs);
     this.schedulePump();
     return barrier;
@@ -594,8 +594,8 @@ export class Replica {
 
   /** Processes Raft's pending work (its `Ready` batches) until none remains. */
   #pump(): void {
-    if (this.stopped !== undefined) return;
-    if (this.raft.hasForgotten) {
+    if (this.stopError !== undefined) return;
+    if (this.raft.hasLostData) {
       this.#stopAndRejoin(
         "This member's disk has lost writes that it had acknowledged (it was rolled back), so the member is rejoining the cluster",
       );
@@ -637,7 +637,10 @@ export class Replica {
     const last = ready.committedEntries[ready.committedEntries.length - 1];
     if (last !== undefined) {
       // Retain at most twice the size of a snapshot. Beyond that, a snapshot is cheaper to send than the entries.
-      const bytes = Math.min(maxRetainedBytes, 2 * Math.max(this.#options.snapshotBytes, this.#snapshotter.lastBytes));
+      const bytes = Math.min(
+        maxRetainedBytes,
+        2 * Math.max(this.#options.snapshotBytes, this.#snapshotter.lastSnapshotBytes),
+      );
       if (this.#isAlone) this.raft.log.keepAtMost(0, 0);
       else this.raft.log.keepAtMost(maxRetainedEntries, bytes);
       this.#proposals.onTermApplied(last.term);
@@ -656,8 +659,8 @@ export class Replica {
 
   #membersChanged(): void {
     this.raft.applyConf(this.state.members.conf());
-    this.#discovery.changed();
-    if (!this.#discovery.isOpening && !this.#isAlone) void this.#discovery.openLater();
+    this.#discovery.onMembersChanged();
+    if (!this.#discovery.isOpening && !this.#isAlone) void this.#discovery.openWithRetries();
     this.#runTicker();
   }
 
@@ -670,17 +673,17 @@ export class Replica {
       return;
     }
     this.#appendInFlight = undefined;
-    if (this.stopped !== undefined) return;
+    if (this.stopError !== undefined) return;
     let bytes = 0;
     for (const entry of ready.entries) bytes += entry.data.length + entryOverhead;
-    this.#admission.release(bytes);
-    this.#snapshotter.logGrew(bytes);
+    this.#walAdmission.release(bytes);
+    this.#snapshotter.recordLogGrowth(bytes);
     for (const message of ready.messagesAfterAppend) this.#send(message);
     this.#dropLeaseIfTicksLag();
     this.raft.advance();
-    if (this.raft.log.lastIndex === this.raft.log.stable) this.#admission.releaseAll();
+    if (this.raft.log.lastIndex === this.raft.log.stable) this.#walAdmission.releaseAll();
     this.#pump();
-    this.#admission.wake();
+    this.#walAdmission.wake();
   }
 
   /** Replaces the state and log with a peer's snapshot: installs the file, then restarts the log after it. */
@@ -692,9 +695,9 @@ export class Replica {
         const loaded = await this.#snapshotTransfer.install(snapshot.index);
         await this.wal.append({ hardState, entries: [], restartAfter: snapshot.index });
         if (ready.entries.length > 0) await this.wal.append({ hardState, entries: ready.entries });
-        if (this.stopped !== undefined) return undefined;
+        if (this.stopError !== undefined) return undefined;
         this.state.restore(loaded.state, loaded.versions);
-        await this.wal.release(snapshot.index);
+        await this.wal.deleteSegmentsThrough(snapshot.index);
         return loaded;
       });
     } catch (error) {
@@ -703,13 +706,13 @@ export class Replica {
       return;
     }
     this.#appendInFlight = undefined;
-    if (this.stopped !== undefined) return;
+    if (this.stopError !== undefined) return;
     this.#log.info("installed a snapshot from a peer", {
       index: snapshot.index,
       revision: this.state.mvcc.revision,
     });
     this.#proposals.failSkippedTerms(snapshot.term);
-    this.state.hub.resume();
+    this.state.watchHub.resume();
     this.#membersChanged();
     for (const message of ready.messagesAfterAppend) this.#send(message);
     this.raft.advance();
@@ -721,26 +724,26 @@ export class Replica {
   #send(message: Message): void {
     // A member that lost data must send nothing. Otherwise a WAL write that was already in flight could still cause a
     // vote to be sent.
-    if (this.raft.hasForgotten) return;
+    if (this.raft.hasLostData) return;
     if (message.type === "installSnapshot") this.#snapshotTransfer.offer(message);
     else if (this.peers?.send(message) !== true) this.raft.reportUnreachable(message.to);
   }
 
   #receive(message: Message): void {
-    if (this.stopped !== undefined) return;
+    if (this.stopError !== undefined) return;
     if (message.to !== this.memberId) {
-      this.#foreignIdSince ??= this.#ticks;
+      this.#foreignIdSinceTick ??= this.#ticks;
       return;
     }
     // Only a request shows that this member's ID is still valid, because peers also send responses to former members.
-    if (!message.type.endsWith("Response")) this.#foreignIdSince = undefined;
+    if (!message.type.endsWith("Response")) this.#foreignIdSinceTick = undefined;
     if (message.type === "appendEntries") {
       let cost = 0;
       for (const { data } of message.entries) cost += data.length + entryOverhead;
       // Drop entries for which there is no space. The leader resends them, as it does after packet loss.
       if (cost > 0) {
         const wasDiskFull = this.#isDiskFull;
-        this.#isDiskFull = this.#admission.isFullFor(cost);
+        this.#isDiskFull = this.#walAdmission.isFullFor(cost);
         if (this.#isDiskFull && !wasDiskFull) {
           // Pending requests would wait for entries that this member cannot store.
           this.#reads.rejectAll(this.#diskFullError());
@@ -760,13 +763,13 @@ export class Replica {
   }
 
   #receiveFrame(from: MemberId, frame: Exclude<PeerFrame, { readonly kind: "raft" | "call" | "answer" }>): void {
-    if (this.stopped !== undefined) return;
+    if (this.stopError !== undefined) return;
     switch (frame.kind) {
       case "proposals":
-        void this.#takeForwarded(from, frame);
+        void this.#appendForwarded(from, frame);
         return;
       case "version":
-        this.#versions.received(from, frame);
+        this.#versions.onVersionReceived(from, frame);
         return;
       case "disk":
         this.#fullDisks.receive(from, frame);
@@ -882,7 +885,7 @@ export class Replica {
    * be outdated.
    */
   #stopAndRejoin(reason: string): void {
-    this.#foreignIdSince = undefined;
+    this.#foreignIdSinceTick = undefined;
     if (this.#isMarkingRejoin) return;
     this.#isMarkingRejoin = true;
     const { disk, directory } = this.#options;
@@ -900,12 +903,12 @@ export class Replica {
 
   #onPeerConnected(id: MemberId): void {
     const { conf } = this.raft;
-    if (this.stopped !== undefined) return;
+    if (this.stopError !== undefined) return;
     if (conf.witnesses.includes(id)) this.#discovery.notifyWitness();
     else {
       this.#versions.onPeerConnected(id);
       this.#fullDisks.onPeerConnected(id);
-      this.#discovery.announce(id);
+      this.#discovery.sendMemberList(id);
     }
     this.raft.reportReachable(id);
     this.#hasReconnected = true;
@@ -913,10 +916,10 @@ export class Replica {
   }
 
   #onPeerDisconnected(id: MemberId): void {
-    if (this.stopped !== undefined) return;
+    if (this.stopError !== undefined) return;
     this.#snapshotTransfer.onDisconnected(id);
     this.#fullDisks.onPeerDisconnected(id);
-    this.raft.leaderGone(id);
+    this.raft.reportLeaderDisconnected(id);
     this.raft.reportUnreachable(id);
     this.schedulePump();
   }
@@ -925,10 +928,10 @@ export class Replica {
 
   /** Runs the ticker. A single-member store needs none, because it has no heartbeats or election timeouts. */
   #runTicker(): void {
-    if (this.#ticker !== undefined || this.peers === undefined || this.#isAlone || this.stopped !== undefined) return;
+    if (this.#ticker !== undefined || this.peers === undefined || this.#isAlone || this.stopError !== undefined) return;
     this.#ticker = this.#options.clock.schedule(tickMs, () => {
       this.#ticker = undefined;
-      if (this.stopped !== undefined) return;
+      if (this.stopError !== undefined) return;
       this.#tick();
       this.#runTicker();
     });
@@ -936,7 +939,7 @@ export class Replica {
 
   /** Drops the leader lease if ticks have fallen behind real time. Must run before Raft can serve a read (§6.4.1). */
   #dropLeaseIfTicksLag(): void {
-    if (this.#tickMonitor?.slipped() === true) this.raft.forgetLease();
+    if (this.#tickMonitor?.detectDrift() === true) this.raft.dropLease();
   }
 
   /**
@@ -946,7 +949,7 @@ export class Replica {
   #dropLeaseIfStalled(): void {
     const { clock } = this.#options;
     const passedMs = Math.max(clock.monotonicMs() - this.#lastTickMs, clock.now() - this.#lastTickWallMs);
-    if (passedMs > stallThresholdMs) this.raft.forgetLease();
+    if (passedMs > stallThresholdMs) this.raft.dropLease();
   }
 
   #tick(): void {
@@ -956,12 +959,12 @@ export class Replica {
       this.#dropLeaseIfStalled();
       this.#lastTickMs = nowMs;
       this.#lastTickWallMs = this.#options.clock.now();
-      if (this.#foreignIdSince !== undefined && this.#ticks - this.#foreignIdSince > foreignIdTicks)
+      if (this.#foreignIdSinceTick !== undefined && this.#ticks - this.#foreignIdSinceTick > foreignIdTicks)
         this.#stopAndRejoin("The other members know this member by a different ID, so it is rejoining the cluster");
       this.#stepDownIfDiskFull(nowMs);
       this.#reportDiskState();
       this.raft.tick();
-      this.#tickMonitor?.ticked();
+      this.#tickMonitor?.recordTick();
       this.#snapshotTransfer.tick();
       if (this.#reads.hasWaitingReads) this.#reads.tick(this.#ticks, readRetryTicks, nowMs);
       if (this.#proposals.size > 0) this.#proposals.expire(nowMs);
@@ -980,7 +983,7 @@ export class Replica {
       this.#leaderlessSinceMs = this.#options.clock.monotonicMs();
       return;
     }
-    this.#reads.leaderFound(this.#ticks);
+    this.#reads.onLeaderFound(this.#ticks);
     // Queued requests can now be submitted.
     if (this.#proposals.hasUnsubmitted || this.#reads.hasWaitingReads) this.schedulePump();
   }
@@ -998,7 +1001,7 @@ export class Replica {
 
   #maintain(): void {
     this.#options.onApplied(this.#wasLeader);
-    this.#snapshotter.maintain();
+    this.#snapshotter.startIfDue();
   }
 
   // Shutdown
@@ -1009,11 +1012,11 @@ export class Replica {
     this.#ticker?.cancel();
     this.#applyTimer?.cancel();
     this.#abortPendingWork(new StoreError("Unavailable", "The store is closed"));
-    this.wal.abandon();
+    this.wal.abortPendingAppend();
     await this.peers?.close();
     await this.#appendInFlight;
-    await this.#snapshotter.settled();
-    await this.#discovery.saved();
+    await this.#snapshotter.waitUntilIdle();
+    await this.#discovery.waitUntilSaved();
     await this.#snapshotTransfer.close();
     await this.wal.close();
   }
@@ -1036,8 +1039,8 @@ export class Replica {
     this.state.leases.demote();
     this.#proposals.rejectAll(reason);
     this.#reads.rejectAll(reason);
-    this.#admission.wake();
-    this.state.hub.endAll(reason);
+    this.#walAdmission.wake();
+    this.state.watchHub.endAll(reason);
     if (this.#wasLeader) {
       this.#wasLeader = false;
       for (const listener of this.#leadershipListeners) listener(undefined);

@@ -18,7 +18,7 @@ function setup() {
   const monitor = new TickMonitor(clock, 100);
   const tick = (afterMs: number) => {
     clock.pass(afterMs);
-    monitor.ticked();
+    monitor.recordTick();
   };
   return { clock, monitor, tick };
 }
@@ -28,21 +28,21 @@ describe("The tick monitor", () => {
     const { clock, monitor, tick } = setup();
     for (let count = 0; count < 1000; count++) {
       tick(100);
-      expect(monitor.slipped()).toBe(false);
+      expect(monitor.detectDrift()).toBe(false);
     }
     tick(150);
     clock.pass(99);
-    expect(monitor.slipped()).toBe(false);
+    expect(monitor.detectDrift()).toBe(false);
   });
 
   test("reports a stall once, without waiting for the next tick", () => {
     const { clock, monitor, tick } = setup();
     tick(100);
     clock.pass(250);
-    expect(monitor.slipped()).toBe(true);
-    expect(monitor.slipped()).toBe(false);
+    expect(monitor.detectDrift()).toBe(true);
+    expect(monitor.detectDrift()).toBe(false);
     tick(0);
-    expect(monitor.slipped()).toBe(false);
+    expect(monitor.detectDrift()).toBe(false);
   });
 
   test("accumulates the delays of late ticks", () => {
@@ -50,7 +50,7 @@ describe("The tick monitor", () => {
     let slips = 0;
     for (let count = 0; count < 100; count++) {
       tick(110);
-      if (monitor.slipped()) slips++;
+      if (monitor.detectDrift()) slips++;
     }
     expect(slips).toBeGreaterThanOrEqual(4);
     expect(slips).toBeLessThan(15);
@@ -60,12 +60,12 @@ describe("The tick monitor", () => {
     const { clock, monitor, tick } = setup();
     tick(100);
     clock.wall += 5000;
-    expect(monitor.slipped()).toBe(true);
+    expect(monitor.detectDrift()).toBe(true);
     clock.wall -= 5000;
-    expect(monitor.slipped()).toBe(true);
+    expect(monitor.detectDrift()).toBe(true);
     clock.monotonic -= 300;
-    expect(monitor.slipped()).toBe(true);
-    expect(monitor.slipped()).toBe(false);
+    expect(monitor.detectDrift()).toBe(true);
+    expect(monitor.detectDrift()).toBe(false);
   });
 
   test("reports a delay whenever n ticks take longer than n + 2 tick periods", () => {
@@ -92,7 +92,7 @@ describe("The tick monitor", () => {
         }
         if (nextRandom() < 0.4) continue;
         // When the monitor reports a slip, earlier heartbeats no longer grant a lease.
-        if (monitor.slipped()) heartbeats = [];
+        if (monitor.detectDrift()) heartbeats = [];
         for (const heartbeat of heartbeats)
           expect(clock.monotonic - heartbeat.atMs).toBeLessThanOrEqual((ticks - heartbeat.ticks + 2) * 100 + 10.001);
         heartbeats.push({ ticks, atMs: clock.monotonic });

@@ -5,7 +5,7 @@ import type { Clock } from "../../env/clock.ts";
  * (raft/DESIGN.md). Ticks diverge if the process is stopped, the event loop is blocked, the host is suspended (which
  * only the wall clock shows), or a clock is set back.
  *
- * Guarantee: if `slipped` returns false, the last `n` ticks took at most `n + 2` tick periods.
+ * Guarantee: if `detectDrift` returns false, the last `n` ticks took at most `n + 2` tick periods.
  */
 export class TickMonitor {
   readonly #clock: Clock;
@@ -22,7 +22,7 @@ export class TickMonitor {
     this.#startWallMs = clock.now();
   }
 
-  ticked(): void {
+  recordTick(): void {
     this.#ticks++;
     this.#lastTickMs = this.#clock.monotonicMs();
   }
@@ -31,7 +31,7 @@ export class TickMonitor {
    * Returns true, and restarts the measurement, if ticks and real time have diverged. Call this before relying on a
    * lease.
    */
-  slipped(): boolean {
+  detectDrift(): boolean {
     const nowMs = this.#clock.monotonicMs();
     const elapsedMs = nowMs - this.#startMs;
     // Being up to one tick period late is normal, because the current tick has not finished yet.

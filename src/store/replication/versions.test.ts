@@ -136,7 +136,7 @@ test("a member's version is requested again if its report may have been lost", (
     expect(() => versions.check(entry, members, 1n)).toThrow("Member n2 does not support");
     expect(sent).toEqual(Array.from({ length: count }, () => ({ kind: "version", version: 2, asks: true })));
   }
-  versions.received(2n, { kind: "version", version: 2, asks: true });
+  versions.onVersionReceived(2n, { kind: "version", version: 2, asks: true });
   expect(sent.at(-1)).toEqual({ kind: "version", version: 2, asks: false });
   versions.check(entry, members, 1n);
   // After reconnecting, the peer may be running a different release.

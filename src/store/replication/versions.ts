@@ -36,7 +36,7 @@ export class PeerVersions {
   }
 
   /** Records a peer's version, and replies with this member's version if the peer asks for it. */
-  received(from: MemberId, { version, asks }: Extract<PeerFrame, { readonly kind: "version" }>): void {
+  onVersionReceived(from: MemberId, { version, asks }: Extract<PeerFrame, { readonly kind: "version" }>): void {
     this.#reportedVersions.set(from, version);
     if (asks) this.#sendVersion(from, false);
   }

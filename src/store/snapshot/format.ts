@@ -74,7 +74,7 @@ export function encodeSnapshotHeader(memberId: bigint): Uint8Array {
   writer.u32(formatVersion);
   writer.u64(memberId);
   writer.u32(crc32(writer.view()));
-  return writer.take();
+  return writer.copy();
 }
 
 /**
@@ -91,7 +91,7 @@ export function* encodeSnapshot(state: SnapshotState, heads: Iterable<Version>):
     writer.fill(0, frameHeaderBytes);
   };
   const endFrame = (): Uint8Array => {
-    const bytes = writer.take();
+    const bytes = writer.copy();
     const view = new DataView(bytes.buffer);
     view.setUint32(0, bytes.length - frameHeaderBytes, true);
     view.setUint32(4, frameChecksum(frameNumber++, bytes), true);
@@ -338,7 +338,7 @@ function writeVersion(writer: ByteWriter, version: Version, withKey: boolean): v
   writer.varint(version.createRevision);
   writer.varint(version.modRevision);
   writer.varint(version.version);
-  writer.varint(version.sub);
+  writer.varint(version.subRevision);
   if (version.lease !== 0n) writer.u64(version.lease);
   writer.bytes(version.value);
 }

@@ -67,16 +67,16 @@ export class Snapshotter {
   }
 
   /** The size of the last snapshot. */
-  get lastBytes(): number {
+  get lastSnapshotBytes(): number {
     return this.#lastSnapshotBytes;
   }
 
-  logGrew(bytes: number): void {
+  recordLogGrowth(bytes: number): void {
     this.#logBytes += bytes;
   }
 
   /** Starts a snapshot if one is due. */
-  maintain(): void {
+  startIfDue(): void {
     // Raft requests a snapshot if a follower needs entries that are in neither the in-memory log nor the last snapshot.
     if (this.#logBytes >= this.#threshold || this.#options.raft.snapshotWanted || this.#hasShrunk) this.begin();
   }
@@ -110,7 +110,7 @@ export class Snapshotter {
   }
 
   /** Resolves when no snapshot is being written. */
-  async settled(): Promise<void> {
+  async waitUntilIdle(): Promise<void> {
     await this.#inProgress;
   }
 
@@ -145,14 +145,14 @@ export class Snapshotter {
     this.#stateBytes = this.#options.state.mvcc.bytesInUse;
     try {
       const bytes = await writeSnapshot(disk, directory, state, frozen.heads());
-      raft.snapshotMade({ index: state.index, term: state.term, conf });
+      raft.recordSnapshot({ index: state.index, term: state.term, conf });
       onWritten();
       const previousIndex = this.#lastIndex;
       this.#previousSnapshotBytes = this.#lastSnapshotBytes;
       this.#lastSnapshotBytes = bytes;
       this.#lastIndex = state.index;
       // Keep the log since the previous snapshot, so that nothing is lost if the new one becomes corrupt.
-      await wal.release(previousIndex);
+      await wal.deleteSegmentsThrough(previousIndex);
     } catch (error) {
       // The old snapshot and the log are intact. Retry when the log has grown further.
       this.#logBytes += Math.floor(logBytes / 2);

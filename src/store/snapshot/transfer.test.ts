@@ -62,9 +62,9 @@ class Exchange {
       log: silentLog,
       directory,
       send: (_, frame) => this.#forward(frame, (arrived) => this.receiving.receive(sender, receiver, arrived)),
-      sent: (_, delivered) => this.sent.push(delivered),
+      onSent: (_, delivered) => this.sent.push(delivered),
       onCorrupt: () => this.corruptReports++,
-      received: () => undefined,
+      onReceived: () => undefined,
     });
     this.receiving = this.createReceiver();
   }
@@ -76,9 +76,9 @@ class Exchange {
       log: { ...silentLog, warn: (text) => this.warnings.push(text) },
       directory,
       send: (_, frame) => this.#forward(frame, (arrived) => this.sending.receive(receiver, sender, arrived)),
-      sent: () => undefined,
+      onSent: () => undefined,
       onCorrupt: () => undefined,
-      received: () => {
+      onReceived: () => {
         this.received++;
       },
     });

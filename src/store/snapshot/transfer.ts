@@ -17,11 +17,11 @@ export interface SnapshotTransferOptions {
   readonly directory: string;
   readonly send: (to: MemberId, frame: PeerFrame) => boolean;
   /** Called when an outgoing transfer has completed or failed. */
-  readonly sent: (to: MemberId, delivered: boolean) => void;
+  readonly onSent: (to: MemberId, delivered: boolean) => void;
   /** Called when this member's own snapshot turns out to be corrupt, so that a new one is written. */
   readonly onCorrupt: () => void;
   /** Called with the Raft message for a peer's snapshot once that snapshot is durable and verified. */
-  readonly received: (message: Install) => void;
+  readonly onReceived: (message: Install) => void;
 }
 
 interface Outgoing {
@@ -29,7 +29,7 @@ interface Outgoing {
   readonly file: DiskFile;
   readonly length: number;
   /** The offset of the next chunk to send. */
-  next: number;
+  nextOffset: number;
   /** Ticks since the receiver's last message. */
   silentTicks: number;
   /** Whether the offer was sent again. If so, sending resumes at the offset in the receiver's next message. */
@@ -82,7 +82,7 @@ export class SnapshotTransfer {
       await this.#closeOutgoing(to);
       const file = await this.#options.disk.open(snapshotPath(this.#options.directory));
       const length = await file.size();
-      this.#outgoing.set(to, { message, file, length, next: 0, silentTicks: 0, offeredAgain: false });
+      this.#outgoing.set(to, { message, file, length, nextOffset: 0, silentTicks: 0, offeredAgain: false });
       if (!this.#sendOffer(message, length)) await this.#failOutgoing(to);
     });
   }
@@ -118,7 +118,7 @@ export class SnapshotTransfer {
     for (const [to, outgoing] of this.#outgoing) {
       if (++outgoing.silentTicks % resendTicks !== 0) continue;
       // The receiver needs time to verify a complete file. Repeat the offer meanwhile, in case its reply was lost.
-      const mayWait = outgoing.next === outgoing.length && outgoing.silentTicks < 10 * resendTicks;
+      const mayWait = outgoing.nextOffset === outgoing.length && outgoing.silentTicks < 10 * resendTicks;
       if (mayWait && this.#sendOffer(outgoing.message, outgoing.length)) outgoing.offeredAgain = true;
       else void this.#enqueue(() => this.#failOutgoing(to));
     }
@@ -153,19 +153,19 @@ export class SnapshotTransfer {
     if (state !== "more") {
       await this.#closeOutgoing(from);
       if (state === "refused") await this.#verifyLocalSnapshot();
-      this.#options.sent(from, state === "done");
+      this.#options.onSent(from, state === "done");
       return;
     }
     // The first reply to an offer sets the start offset. Later replies only acknowledge chunks, so they never move the
     // offset back.
-    outgoing.next = outgoing.offeredAgain ? offset : Math.max(offset, outgoing.next);
+    outgoing.nextOffset = outgoing.offeredAgain ? offset : Math.max(offset, outgoing.nextOffset);
     outgoing.offeredAgain = false;
-    while (outgoing.next < outgoing.length && outgoing.next - offset < windowBytes) {
-      const at = outgoing.next;
+    while (outgoing.nextOffset < outgoing.length && outgoing.nextOffset - offset < windowBytes) {
+      const at = outgoing.nextOffset;
       const bytes = await outgoing.file.read(at, Math.min(chunkBytes, outgoing.length - at));
       const chunk: Chunk = { kind: "snapshotChunk", index, offset: at, checksum: crc32(bytes, at >>> 0), bytes };
       if (!this.#options.send(from, chunk)) return this.#failOutgoing(from);
-      outgoing.next += bytes.length;
+      outgoing.nextOffset += bytes.length;
     }
   }
 
@@ -182,7 +182,7 @@ export class SnapshotTransfer {
 
   async #failOutgoing(to: MemberId): Promise<void> {
     await this.#closeOutgoing(to);
-    this.#options.sent(to, false);
+    this.#options.onSent(to, false);
   }
 
   async #closeOutgoing(to: MemberId): Promise<void> {
@@ -258,7 +258,7 @@ export class SnapshotTransfer {
   }
 
   #deliverToRaft(message: Install): void {
-    this.#options.received(message);
+    this.#options.onReceived(message);
     const { index } = message.snapshot;
     this.#options.send(message.from, { kind: "snapshotProgress", index, offset: 0, state: "done" });
   }

@@ -6,7 +6,7 @@ export interface AdmissionOptions {
   /** Throws if the store has stopped. */
   readonly checkAlive: () => void;
   /** Triggers a write of the admitted entries. */
-  readonly write: () => void;
+  readonly scheduleWrite: () => void;
   /** The WAL append in flight, if any. */
   readonly appendInFlight: () => Promise<void> | undefined;
   /** Describes the full disk, for error messages. */
@@ -26,12 +26,12 @@ export class Admission {
   }
 
   hasSpace(cost: number): boolean {
-    return this.#options.wal.admits(this.#outstandingBytes + cost) === "yes";
+    return this.#options.wal.checkSpace(this.#outstandingBytes + cost) === "yes";
   }
 
   /** Whether the disk has no space for `cost` bytes, and no new segment is being prepared. */
   isFullFor(cost: number): boolean {
-    return this.#options.wal.admits(this.#outstandingBytes + cost) === "full";
+    return this.#options.wal.checkSpace(this.#outstandingBytes + cost) === "full";
   }
 
   /** Reserves space for an entry that has been proposed. */
@@ -53,7 +53,7 @@ export class Admission {
   }
 
   /** Resolves when there is space for `cost` bytes. The caller must use the space immediately or not at all. */
-  async makeSpace(cost: number): Promise<void> {
+  async waitForSpace(cost: number): Promise<void> {
     await this.#admit(cost);
     // Release the reservation, which only kept other callers from taking the space during the await. The store may have
     // stopped in the meantime.
@@ -63,10 +63,10 @@ export class Admission {
 
   /** Waits for space and reserves it. */
   async #admit(cost: number): Promise<void> {
-    const { wal, checkAlive, write, appendInFlight, describeFullDisk } = this.#options;
+    const { wal, checkAlive, scheduleWrite, appendInFlight, describeFullDisk } = this.#options;
     while (true) {
       checkAlive();
-      const verdict = wal.admits(this.#outstandingBytes + cost);
+      const verdict = wal.checkSpace(this.#outstandingBytes + cost);
       if (verdict === "yes") {
         this.#outstandingBytes += cost;
         return;
@@ -77,13 +77,13 @@ export class Admission {
           `${describeFullDisk()}: nothing was changed. Writes resume automatically when disk space is freed`,
         );
       // The space may be held by entries that were proposed earlier in this tick and still have to be written.
-      write();
+      scheduleWrite();
       await new Promise<void>((resolve) => {
         this.#waiters.push(resolve);
         // Space becomes available when the next segment is ready, or when the append in flight completes.
-        void wal.prepared().then(() => this.wake());
+        void wal.waitForNextSegment().then(() => this.wake());
       });
-      // `prepared` may resolve while an append is still in flight, so wait for that append too.
+      // `waitForNextSegment` may resolve while an append is still in flight, so wait for that append too.
       const append = appendInFlight();
       if (append !== undefined) await append;
     }

@@ -69,7 +69,7 @@ describe("A WAL record", () => {
     };
     const writer = new ByteWriter(1);
     encodeBatch(writer, batch);
-    expect(decodeBatch(writer.take())).toEqual(batch);
+    expect(decodeBatch(writer.copy())).toEqual(batch);
   });
 });
 
@@ -78,7 +78,7 @@ describe("Varints", () => {
     const numbers = [0, 1, 127, 128, 2 ** 31 - 1, 2 ** 31, 2 ** 32, 2 ** 49, Number.MAX_SAFE_INTEGER];
     const writer = new ByteWriter(1);
     for (const number of numbers) writer.varint(number);
-    const reader = new ByteReader(writer.take());
+    const reader = new ByteReader(writer.copy());
     expect(numbers.map(() => reader.varint())).toEqual(numbers);
     for (const wrong of [-1, 0.5, 2 ** 53]) expect(() => writer.varint(wrong)).toThrow(RangeError);
   });

@@ -23,7 +23,7 @@ export interface RecoveredSegment {
   readonly size: number;
   readonly batches: readonly Batch[];
   /** The offset of the last record, or `end` if there is none. */
-  readonly lastRecord: number;
+  readonly lastRecordOffset: number;
   /** The offset for the next record. */
   readonly end: number;
   /** Undefined if the segment has no records. */
@@ -164,7 +164,7 @@ function readSegment(
   const batches: Batch[] = [];
   let sequence = sequenceBefore;
   let at = firstRecordOffset;
-  let lastRecord = at;
+  let lastRecordOffset = at;
   while (at + recordHeaderBytes <= bytes.length) {
     if (isZero(bytes.subarray(at, at + recordHeaderBytes))) break;
     const record = decodeRecordHeader(bytes, at, header.salt);
@@ -189,7 +189,7 @@ function readSegment(
       );
     }
     sequence = record.sequence;
-    lastRecord = at;
+    lastRecordOffset = at;
     at += length;
   }
   // A record is written only after the previous one is durable. So if a later record exists, this is not a torn tail.
@@ -203,7 +203,7 @@ function readSegment(
       );
   }
   const lastSequence = batches.length > 0 ? sequence : undefined;
-  return { header, size: bytes.length, batches, lastRecord, end: at, lastSequence };
+  return { header, size: bytes.length, batches, lastRecordOffset, end: at, lastSequence };
 }
 
 /**

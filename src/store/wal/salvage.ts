@@ -21,9 +21,9 @@ export interface Salvage {
   /** The newest hard state in any intact record, so that no term is reused. */
   readonly hardState: HardState;
   /** The highest entry or commit index in any intact record. That entry itself may be lost. */
-  readonly lastSeen: number;
+  readonly highestSeenIndex: number;
   /** Whether there is damage after the last intact record, so that an unknown number of entries may be lost. */
-  readonly endIsBroken: boolean;
+  readonly isTailDamaged: boolean;
 }
 
 interface IntactRecord {
@@ -43,7 +43,7 @@ export async function salvageLog(
   const records: IntactRecord[] = [];
   let clusterId: bigint | undefined;
   let memberId: bigint | undefined;
-  let endIsBroken = false;
+  let isTailDamaged = false;
   for (const number of await segmentNumbers(disk, directory)) {
     const bytes = await disk.readFile(segmentPath(directory, number));
     const header = decodeSegmentHeader(bytes);
@@ -54,11 +54,11 @@ export async function salvageLog(
     const found = intactRecords(bytes, segmentSalt(bytes));
     records.push(...found.records);
     // Ignore the preallocated empty segment, which cannot have lost anything.
-    if (found.records.length > 0 || found.hasTrailingData) endIsBroken = found.hasTrailingData;
+    if (found.records.length > 0 || found.hasTrailingData) isTailDamaged = found.hasTrailingData;
   }
   // A member that has ever run has written at least one record. If none was found, all records were lost.
-  if (records.length === 0) endIsBroken = true;
-  return { clusterId, memberId, endIsBroken, ...joinRecords(records, snapshot.index) };
+  if (records.length === 0) isTailDamaged = true;
+  return { clusterId, memberId, isTailDamaged, ...joinRecords(records, snapshot.index) };
 }
 
 async function segmentNumbers(disk: Disk, directory: string): Promise<number[]> {
@@ -100,17 +100,17 @@ function intactRecords(bytes: Uint8Array, salt: number): { records: IntactRecord
 function joinRecords(
   records: readonly IntactRecord[],
   snapshotIndex: number,
-): Pick<Salvage, "entries" | "hardState" | "lastSeen"> {
+): Pick<Salvage, "entries" | "hardState" | "highestSeenIndex"> {
   const entries: Entry[] = [];
   let hardState: HardState = { term: 0, vote: 0n, commit: 0 };
-  let lastSeen = 0;
+  let highestSeenIndex = 0;
   let previousSequence: number | undefined;
   let hasGap = false;
   for (const { sequence, batch } of records) {
     if (batch.hardState.term >= hardState.term) hardState = batch.hardState;
     const first = batch.entries[0];
     const last = batch.entries[batch.entries.length - 1];
-    lastSeen = Math.max(lastSeen, batch.hardState.commit, last?.index ?? 0);
+    highestSeenIndex = Math.max(highestSeenIndex, batch.hardState.commit, last?.index ?? 0);
     const isConsecutive = previousSequence === undefined || sequence === previousSequence + 1;
     previousSequence = sequence;
     // A gap is harmless only if the snapshot covers the missing records.
@@ -126,5 +126,5 @@ function joinRecords(
       entries.push(entry);
     }
   }
-  return { entries, hardState, lastSeen };
+  return { entries, hardState, highestSeenIndex };
 }

@@ -45,7 +45,7 @@ describe("The WAL", () => {
       for (; index < 5; ) await wal.append({ hardState: hardState(index), entries: [entry(++index)] });
       disk.syncMs = [10, 10];
       const appending = wal.append({ hardState: hardState(index), entries: [entry(index + 1)] }).catch(() => undefined);
-      const releasing = wal.release(index).catch(() => undefined);
+      const releasing = wal.deleteSegmentsThrough(index).catch(() => undefined);
       await clock.advance(5);
       disk.cutPower();
       await clock.advance(100);
@@ -63,10 +63,10 @@ describe("The WAL", () => {
     const { wal } = await open();
     let index = 0;
     for (; index < 40; ) await wal.append({ hardState: hardState(index), entries: [entry(++index)] });
-    await wal.prepared();
+    await wal.waitForNextSegment();
     const segmentCount = (await disk.list(directory)).length;
     expect(segmentCount).toBeGreaterThan(6);
-    await wal.release(index);
+    await wal.deleteSegmentsThrough(index);
     expect((await disk.list(directory)).length).toBe(2);
     await wal.close();
     const reopened = await open({ index, term: 3 });
@@ -78,7 +78,7 @@ describe("The WAL", () => {
     const { disk, open } = setup(1);
     const { wal } = await open();
     for (let index = 0; index < 40; ) await wal.append({ hardState: hardState(index), entries: [entry(++index)] });
-    await wal.prepared();
+    await wal.waitForNextSegment();
     await wal.close();
     const names = await disk.list(directory);
     const current = names.at(-2);
@@ -95,26 +95,26 @@ describe("The WAL", () => {
   test("reports the count, size and duration of its syncs, including one in progress", async () => {
     const { clock, disk, open } = setup(1, 64 * 1024);
     const { wal } = await open();
-    const { syncs } = wal;
-    const countBefore = syncs.count;
+    const { syncMeter } = wal;
+    const countBefore = syncMeter.count;
     disk.syncMs = [3, 3];
     for (let index = 1; index <= 20; index++) {
       const done = wal.append({ hardState: hardState(index), entries: [entry(index)] });
       await clock.advance(3);
       await done;
     }
-    expect(syncs.count - countBefore).toBe(20);
-    expect(syncs.bytes).toBeGreaterThan(20 * 600);
-    expect(syncs.inFlightMs).toBe(0);
+    expect(syncMeter.count - countBefore).toBe(20);
+    expect(syncMeter.bytes).toBeGreaterThan(20 * 600);
+    expect(syncMeter.inFlightMs).toBe(0);
     disk.syncMs = [5000, 5000];
     const slowAppend = wal.append({ hardState: hardState(21), entries: [] });
     await clock.advance(700);
-    expect(syncs.inFlightMs).toBe(700);
+    expect(syncMeter.inFlightMs).toBe(700);
     await clock.advance(5000);
     await slowAppend;
-    expect(syncs.inFlightMs).toBe(0);
-    expect(syncs.buckets().find(({ uptoMs }) => uptoMs === 4)?.count).toBe(20);
-    expect(syncs.buckets().at(-1)).toEqual({ uptoMs: Number.POSITIVE_INFINITY, count: 21 });
+    expect(syncMeter.inFlightMs).toBe(0);
+    expect(syncMeter.buckets().find(({ uptoMs }) => uptoMs === 4)?.count).toBe(20);
+    expect(syncMeter.buckets().at(-1)).toEqual({ uptoMs: Number.POSITIVE_INFINITY, count: 21 });
     await wal.close();
   });
 });

@@ -31,7 +31,7 @@ export interface WalOptions {
   /** The position of the loaded snapshot. Entries up to it are not needed. */
   readonly snapshot: { readonly index: number; readonly term: number };
   /** The meter that records sync latency. If absent, the WAL creates its own. */
-  readonly syncs?: SyncMeter;
+  readonly syncMeter?: SyncMeter;
 }
 
 export interface WalContents {
@@ -61,13 +61,13 @@ const reservedBytes = 4096;
 /**
  * The write-ahead log. Each group commit is one record and one fdatasync (see format.ts). The next segment is always
  * allocated, zeroed and synced in advance. So an append changes no file metadata, and a full disk is detected before a
- * proposal is admitted (`admits`) rather than in the middle of a write.
+ * proposal is admitted (`checkSpace`) rather than in the middle of a write.
  *
  * A failed write is retried only if the disk was full. A failed sync is never retried, because it is unknown which data
  * reached the disk. That `append` and all later calls throw.
  */
 export class Wal {
-  readonly syncs: SyncMeter;
+  readonly syncMeter: SyncMeter;
   readonly #options: WalOptions;
   readonly #identity: { readonly clusterId: bigint; readonly memberId: bigint };
   readonly #writer = new ByteWriter(64 * 1024);
@@ -131,8 +131,9 @@ export class Wal {
     // The recovered data may be only in the page cache, so make it durable. Rewrite the last record first: if its sync
     // failed, the kernel has marked its pages clean, and another sync alone would do nothing.
     if (last !== undefined) {
-      const { lastRecord, end } = last;
-      if (end > lastRecord) await current.file.write(lastRecord, await current.file.read(lastRecord, end - lastRecord));
+      const { lastRecordOffset, end } = last;
+      if (end > lastRecordOffset)
+        await current.file.write(lastRecordOffset, await current.file.read(lastRecordOffset, end - lastRecordOffset));
     }
     await current.file.sync();
     await options.disk.syncDirectory(options.directory);
@@ -149,7 +150,7 @@ export class Wal {
     offset: number,
     sequence: number,
   ) {
-    this.syncs = options.syncs ?? new SyncMeter(options.clock);
+    this.syncMeter = options.syncMeter ?? new SyncMeter(options.clock);
     this.#options = options;
     this.#identity = identity;
     this.#segments = segments;
@@ -180,9 +181,9 @@ export class Wal {
 
   /**
    * Checks whether `bytes` are guaranteed to fit. `bytes` is the total size of all entries that were admitted but not
-   * yet appended. If the result is "wait", call again after `prepared()`.
+   * yet appended. If the result is "wait", call again after `waitForNextSegment()`.
    */
-  admits(bytes: number): "yes" | "wait" | "full" {
+  checkSpace(bytes: number): "yes" | "wait" | "full" {
     const available =
       this.#spare === undefined
         ? this.#current.size - this.#offset - reservedBytes
@@ -194,7 +195,7 @@ export class Wal {
   }
 
   /** Resolves when the preparation of the next segment has succeeded or failed. */
-  async prepared(): Promise<void> {
+  async waitForNextSegment(): Promise<void> {
     await this.#sparePreparation;
   }
 
@@ -239,13 +240,13 @@ export class Wal {
   }
 
   async #sync(file: DiskFile, bytes: number): Promise<void> {
-    this.syncs.recordStart();
+    this.syncMeter.recordStart();
     try {
       await file.sync();
     } catch (error) {
       this.#fail(error);
     }
-    this.syncs.recordEnd(bytes);
+    this.syncMeter.recordEnd(bytes);
   }
 
   #fail(error: unknown): never {
@@ -324,7 +325,7 @@ export class Wal {
    * Deletes the segments that hold only entries up to `index`. The segment with the last durable record is kept,
    * because that record has the term and vote, and the current segment may still be empty.
    */
-  async release(index: number): Promise<void> {
+  async deleteSegmentsThrough(index: number): Promise<void> {
     let removed = 0;
     while (this.#segments.length > 1) {
       const oldest = this.#segments[0];
@@ -348,7 +349,7 @@ export class Wal {
   }
 
   /** Makes an append that is waiting for disk space fail with Unavailable. Used at shutdown. */
-  abandon(): void {
+  abortPendingAppend(): void {
     this.#closed = true;
   }
 }

@@ -55,7 +55,7 @@ function encodeCopy({ clusterId, memberId, sequence, record }: Copy): Uint8Array
   writer.u64(BigInt(record.lastTerm));
   writer.u64(BigInt(record.lastIndex));
   writer.u32(crc32(writer.view()));
-  return writer.take();
+  return writer.copy();
 }
 
 /** Returns undefined if the copy is corrupt. */

@@ -127,7 +127,7 @@ class WitnessProcess implements Witness {
   #peers: Peers | undefined;
   #members: readonly Member[];
   /** The log index at which the member list in `#members` was current. */
-  #index = 0;
+  #membersIndex = 0;
   #queue: Message[] = [];
   #work: Promise<void> | undefined;
   #saving: Promise<void> = Promise.resolve();
@@ -177,8 +177,8 @@ class WitnessProcess implements Witness {
           if (call.type === "opaque" && isServer && onCall) return { type: "opaque", bytes: await onCall(call.bytes) };
           throw new StoreError("Unavailable", "A witness holds no data: use another member");
         },
-        lost: () => undefined,
-        found: () => undefined,
+        onDisconnected: () => undefined,
+        onConnected: () => undefined,
       },
     });
     this.#peers.setMembers(this.#members);
@@ -201,7 +201,7 @@ class WitnessProcess implements Witness {
   }
 
   wasRemoved(): boolean {
-    return this.#peers?.isShutOut === true;
+    return this.#peers?.isRejectedByPeers === true;
   }
 
   hasAppliedRemoval(): boolean {
@@ -269,7 +269,7 @@ class WitnessProcess implements Witness {
   // Members
 
   #receiveFrame(frame: Exclude<PeerFrame, { readonly kind: "raft" | "call" | "answer" }>): void {
-    if (frame.kind !== "members" || this.#isStopped || frame.index < this.#index) return;
+    if (frame.kind !== "members" || this.#isStopped || frame.index < this.#membersIndex) return;
     const { members, index } = frame;
     const ownMember = members.find(({ id }) => id === this.memberId);
     const { publicKey } = this.#options.cluster;
@@ -279,7 +279,7 @@ class WitnessProcess implements Witness {
       if (!members.some((member) => member.publicKey === publicKey)) this.#stopAsRemoved();
       return;
     }
-    this.#index = index;
+    this.#membersIndex = index;
     const hasChanged = !sameMembers(members, this.#members);
     this.#members = members;
     this.#peers?.setMembers(members);

@@ -69,7 +69,7 @@ export class DeletionRecorder {
   }
 
   /** Saves the namespace's objects. Throws if the namespace controller should try again before it deletes anything. */
-  async keepNamespace(namespace: Observed<Namespace>, kinds: readonly AnyKind[]): Promise<void> {
+  async saveNamespace(namespace: Observed<Namespace>, kinds: readonly AnyKind[]): Promise<void> {
     const { name, uid, resourceVersion } = namespace.metadata;
     await this.#save({ kind: "namespace", namespace: name, name, uid }, async (isLastTry) => {
       const omitted: string[] = [];
@@ -89,7 +89,7 @@ export class DeletionRecorder {
   }
 
   /** Saves the claim. Throws if its deletion should wait for another attempt. */
-  async keepClaim(claim: Observed<PersistentVolumeClaim>): Promise<void> {
+  async saveClaim(claim: Observed<PersistentVolumeClaim>): Promise<void> {
     const { namespace = "", name, uid } = claim.metadata;
     if (claim.status.phase !== "Bound") return;
     await this.#save({ kind: "pvc", namespace, name, uid }, async () => {

@@ -35,7 +35,7 @@ export interface AcmeOptions extends AcmeServer {
   readonly pki: Pki;
   readonly http: HttpClient;
   /** Returns the host's A and AAAA records. Throws if the lookup fails. */
-  addressesOf(host: string): Promise<readonly string[]>;
+  resolveHost(host: string): Promise<readonly string[]>;
 }
 
 /** The state of a TLS Secret that Wherry may write, because no user or other controller manages it. */
@@ -193,7 +193,7 @@ export class AcmeIssuer {
     const records = new Map<string, readonly string[]>();
     const problems: HostProblem[] = [];
     const check = async (host: string) => {
-      const addressesOrError = host.startsWith("*.") ? [] : await this.#options.addressesOf(host).catch(describeError);
+      const addressesOrError = host.startsWith("*.") ? [] : await this.#options.resolveHost(host).catch(describeError);
       const message =
         typeof addressesOrError === "string" ? addressesOrError : dnsProblem(host, addressesOrError, nodeAddresses);
       if (message !== undefined) {
@@ -229,7 +229,7 @@ export class AcmeIssuer {
         hosts,
         requestPem,
         replaces,
-        serve: (challenges, use) => whileServing(this.#challenges, challenges, use),
+        whileServingChallenges: (challenges, use) => whileServing(this.#challenges, challenges, use),
       });
       const isAlreadyDue = await this.#verify({ certificatePem, privateKeyPem }, hosts);
       if (replaces !== undefined) this.#advisor.postpone(certificatePem);

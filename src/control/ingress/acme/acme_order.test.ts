@@ -36,7 +36,14 @@ async function setUp(settings: Partial<SessionOptions> = {}) {
     };
     return {
       privateKeyPem,
-      certificatePem: await orderCertificate({ session, clock: realClock, signal, hosts, requestPem, serve }),
+      certificatePem: await orderCertificate({
+        session,
+        clock: realClock,
+        signal,
+        hosts,
+        requestPem,
+        whileServingChallenges: serve,
+      }),
     };
   };
   return { ca, order, [Symbol.asyncDispose]: () => ca[Symbol.asyncDispose]() };

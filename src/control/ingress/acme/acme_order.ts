@@ -18,7 +18,7 @@ export interface OrderOptions {
    * Publishes the challenges on the nodes, runs the `use` callback while the nodes serve them, and then removes the
    * challenges.
    */
-  serve(challenges: readonly Challenge[], use: () => Promise<void>): Promise<void>;
+  whileServingChallenges(challenges: readonly Challenge[], use: () => Promise<void>): Promise<void>;
 }
 
 const pollTimeoutMs = 300_000;
@@ -89,7 +89,7 @@ async function authorize(options: OrderOptions, urls: readonly string[]): Promis
   }
   let errorType = "unauthorized";
   if (pending.length > 0)
-    await options.serve(pending, async () => {
+    await options.whileServingChallenges(pending, async () => {
       for (const { triggerUrl } of pending) if (triggerUrl !== undefined) await session.post(triggerUrl, {});
       for (const { host, url } of pending) {
         const { status, challenges } = await poll(

@@ -86,7 +86,7 @@ export function planCronJob(view: CronJobView): CronJobPlan {
   const untilNextMs = nextRunMs + startDelayMs - nowMs;
   const dueRun = lastTime(schedule.times, missedSinceMs(cronJob, nowMs), nowMs, timeZone);
   if (dueRun === undefined) return planWithoutStart(untilNextMs);
-  if (dueRun.many)
+  if (dueRun.hasTooManyMissed)
     report(
       "Warning",
       "TooManyMissedTimes",

@@ -70,7 +70,7 @@ describe("in a time zone", () => {
 test("finds the latest missed time, even after many missed times", () => {
   const last = (schedule: string, after: string, until: string) => {
     const found = lastTime(timesOf(schedule), Date.parse(after), Date.parse(until), "UTC");
-    return found && [new Date(found.atMs).toISOString(), found.many];
+    return found && [new Date(found.atMs).toISOString(), found.hasTooManyMissed];
   };
   expect(last("0 * * * *", "2026-01-01T00:30:00Z", "2026-01-01T00:59:00Z")).toBeUndefined();
   expect(last("0 * * * *", "2026-01-01T00:00:00Z", "2026-01-01T05:30:00Z")).toEqual([

@@ -28,21 +28,23 @@ export function lastTime(
   afterMs: number,
   untilMs: number,
   timeZone: string,
-): { readonly atMs: number; readonly many: boolean } | undefined {
+): { readonly atMs: number; readonly hasTooManyMissed: boolean } | undefined {
   if ("everyMs" in times) {
     const startMs = Math.floor(afterMs / 1000) * 1000;
     const intervalCount = Math.floor((untilMs - startMs) / times.everyMs);
-    return intervalCount < 1 ? undefined : { atMs: startMs + intervalCount * times.everyMs, many: intervalCount > 100 };
+    return intervalCount < 1
+      ? undefined
+      : { atMs: startMs + intervalCount * times.everyMs, hasTooManyMissed: intervalCount > 100 };
   }
   const isPast = (atMs: number | undefined): atMs is number => atMs !== undefined && atMs <= untilMs;
   let last: number | undefined;
   let next = nextTime(times, afterMs, timeZone);
   for (let count = 0; isPast(next); count++) {
-    if (count === 100) return { atMs: latestBefore(times, untilMs, timeZone) ?? next, many: true };
+    if (count === 100) return { atMs: latestBefore(times, untilMs, timeZone) ?? next, hasTooManyMissed: true };
     last = next;
     next = nextTime(times, next, timeZone);
   }
-  return last === undefined ? undefined : { atMs: last, many: false };
+  return last === undefined ? undefined : { atMs: last, hasTooManyMissed: false };
 }
 
 /** Finds the latest scheduled time by doubling the search window backwards, then scanning forwards. */

@@ -60,7 +60,7 @@ export function runDaemonSetController(context: ControlContext, signal: AbortSig
       return;
     }
     // A newly created pod that is not in the cache yet would be mistaken for a missing one.
-    const settled = await control.isSettled(key);
+    const settled = await control.areExpectationsSatisfied(key);
     const { selector, template } = set.spec;
     const podClaims = claim(set, selector, podsFor(set));
     const revisionClaims = claim(set, selector, revisionsFor(set));

@@ -48,19 +48,20 @@ export interface Suitability {
   /** Whether a pod should be scheduled on the node. */
   readonly shouldRun: boolean;
   /** Whether an existing pod may keep running on the node. */
-  readonly mayStay: boolean;
+  readonly shouldContinueRunning: boolean;
 }
 
 export function suitabilityOf(set: ObservedDaemonSet, node: Observed<Node>): Suitability {
   const spec = set.spec.template.spec;
-  if (spec?.nodeName && spec.nodeName !== node.metadata.name) return { shouldRun: false, mayStay: false };
-  if (!matchesNodeSelection(spec ?? { containers: [] }, node)) return { shouldRun: false, mayStay: false };
+  if (spec?.nodeName && spec.nodeName !== node.metadata.name) return { shouldRun: false, shouldContinueRunning: false };
+  if (!matchesNodeSelection(spec ?? { containers: [] }, node))
+    return { shouldRun: false, shouldContinueRunning: false };
   const tolerations = tolerationsOf(set);
   const isUntolerated = (taint: DeepReadonly<Taint>) => !tolerates(tolerations, taint);
   const taints = node.spec.taints ?? [];
   return {
     shouldRun: !taints.some((taint) => taint.effect !== "PreferNoSchedule" && isUntolerated(taint)),
-    mayStay: !taints.some((taint) => taint.effect === "NoExecute" && isUntolerated(taint)),
+    shouldContinueRunning: !taints.some((taint) => taint.effect === "NoExecute" && isUntolerated(taint)),
   };
 }
 

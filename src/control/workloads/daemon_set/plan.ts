@@ -34,10 +34,10 @@ export interface DaemonSetPlan {
 interface NodeState {
   readonly name: string;
   readonly shouldRun: boolean;
-  readonly mayStay: boolean;
+  readonly shouldContinueRunning: boolean;
   readonly pods: readonly ObservedPod[];
   /** The pods that are neither terminated nor being deleted. */
-  readonly live: readonly ObservedPod[];
+  readonly activePods: readonly ObservedPod[];
 }
 
 interface Steps {
@@ -77,8 +77,8 @@ function nodeStatesOf({ set, nodes, pods, isTerminating }: DaemonSetView): NodeS
   return nodes.map((node) => {
     const { name } = node.metadata;
     const nodePods = byNode.get(name) ?? [];
-    const live = nodePods.filter((pod) => !isTerminating(pod) && !isPodTerminal(pod));
-    return { name, ...suitabilityOf(set, node), pods: nodePods, live };
+    const activePods = nodePods.filter((pod) => !isTerminating(pod) && !isPodTerminal(pod));
+    return { name, ...suitabilityOf(set, node), pods: nodePods, activePods };
   });
 }
 
@@ -107,21 +107,21 @@ function boundsOf(set: ObservedDaemonSet, desired: number): { maxSurge: number; 
  * the new pod is available.
  */
 function planNode(view: DaemonSetView, nodeState: NodeState, usesSurge: boolean, steps: Steps): void {
-  const { name, shouldRun, mayStay, pods, live } = nodeState;
-  if (!mayStay) {
+  const { name, shouldRun, shouldContinueRunning, pods, activePods } = nodeState;
+  if (!shouldContinueRunning) {
     steps.remove.push(...pods.filter((pod) => !view.isTerminating(pod)));
     return;
   }
   for (const pod of pods)
     if (isPodTerminal(pod) && !view.isTerminating(pod)) steps.replace.push({ pod, nodeName: name });
   // Without surge, the replacement is created only after the previous pod is gone.
-  if (shouldRun && (usesSurge ? live : pods).length === 0) steps.create.push(name);
+  if (shouldRun && (usesSurge ? activePods : pods).length === 0) steps.create.push(name);
   if (!usesSurge) {
-    steps.remove.push(...live.slice(1));
+    steps.remove.push(...activePods.slice(1));
     return;
   }
-  const [updatedPod, ...extraUpdated] = live.filter((pod) => isUpdated(view, pod));
-  const [old, ...extraOld] = live.filter((pod) => !isUpdated(view, pod));
+  const [updatedPod, ...extraUpdated] = activePods.filter((pod) => isUpdated(view, pod));
+  const [old, ...extraOld] = activePods.filter((pod) => !isUpdated(view, pod));
   steps.remove.push(...extraUpdated, ...extraOld);
   if (updatedPod !== undefined && old !== undefined && (!isPodReady(old) || isAvailable(view, updatedPod)))
     steps.remove.push(old);
@@ -156,10 +156,10 @@ function updateWithoutSurge(
   steps: Steps,
 ): void {
   const eligibleNodes = nodeStates.filter(({ shouldRun }) => shouldRun);
-  const availableNodes = eligibleNodes.filter(({ live }) => live.some((pod) => isAvailable(view, pod)));
+  const availableNodes = eligibleNodes.filter(({ activePods }) => activePods.some((pod) => isAvailable(view, pod)));
   let budget = maxUnavailable - (eligibleNodes.length - availableNodes.length);
   for (const nodeState of nodeStates) {
-    const [pod] = nodeState.live;
+    const [pod] = nodeState.activePods;
     if (pod === undefined || isUpdated(view, pod) || steps.remove.includes(pod)) continue;
     if (isAvailable(view, pod)) {
       if (budget <= 0) continue;
@@ -175,13 +175,14 @@ function updateWithoutSurge(
  */
 function updateWithSurge(view: DaemonSetView, nodeStates: readonly NodeState[], maxSurge: number, steps: Steps): void {
   const surgingNodes = nodeStates.filter(
-    ({ live }) =>
-      live.some((pod) => !isUpdated(view, pod)) && live.some((pod) => isUpdated(view, pod) && !isAvailable(view, pod)),
+    ({ activePods }) =>
+      activePods.some((pod) => !isUpdated(view, pod)) &&
+      activePods.some((pod) => isUpdated(view, pod) && !isAvailable(view, pod)),
   );
   let budget = maxSurge - surgingNodes.length;
-  for (const { name, shouldRun, live } of nodeStates) {
-    const [old] = live;
-    if (!shouldRun || old === undefined || live.some((pod) => isUpdated(view, pod))) continue;
+  for (const { name, shouldRun, activePods } of nodeStates) {
+    const [old] = activePods;
+    if (!shouldRun || old === undefined || activePods.some((pod) => isUpdated(view, pod))) continue;
     if (isAvailable(view, old)) {
       if (budget <= 0) continue;
       budget--;

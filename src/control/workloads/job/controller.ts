@@ -20,7 +20,7 @@ import { isFinished } from "./conditions.ts";
 import { type JobPlan, planJob } from "./plan.ts";
 import { isTracked, trackingFinalizer } from "./pod.ts";
 import { recordJob } from "./record.ts";
-import { track, untrack } from "./tracking.ts";
+import { addTrackingFinalizer, removeTrackingFinalizer } from "./tracking.ts";
 
 /** Pod changes within this many milliseconds are reconciled together. */
 const batchMs = 50;
@@ -62,7 +62,7 @@ export function runJobController(context: ControlContext, signal: AbortSignal): 
       failures.delete(key);
       return;
     }
-    const isSettled = await control.isSettled(key);
+    const isPodListComplete = await control.areExpectationsSatisfied(key);
     const ownership = claim(cachedJob, cachedJob.spec.selector, claimablePodsOf(cachedJob));
     if (await enforceClaims(client, jobKind, cachedJob, podKind, ownership, trackingFinalizer)) return;
     // Read the Job from the API after reading the pods. A stale status could omit an index whose pod was already
@@ -72,7 +72,7 @@ export function runJobController(context: ControlContext, signal: AbortSignal): 
     const podsBefore = ownership.owned.map(withPendingWrites);
     const recentFailures = consecutiveFailures(job, failures.get(key) ?? [], podsBefore);
     failures.set(key, recentFailures);
-    const plan = planJob({ job, pods: podsBefore, isSettled, failures: recentFailures, nowMs: clock.now() });
+    const plan = planJob({ job, pods: podsBefore, isPodListComplete, failures: recentFailures, nowMs: clock.now() });
     const { created, error } = await execute(job, plan);
 
     const { verdict } = plan;
@@ -80,7 +80,14 @@ export function runJobController(context: ControlContext, signal: AbortSignal): 
       const pod = pods.get(namespace, metadata.name);
       return pod?.metadata.uid === metadata.uid ? [withPendingWrites(pod)] : [];
     });
-    const record = recordJob({ job, pods: podsAfter, created, verdict, isSettled, nowMs: clock.now() });
+    const record = recordJob({
+      job,
+      pods: podsAfter,
+      createdCount: created,
+      verdict,
+      isPodListComplete,
+      nowMs: clock.now(),
+    });
     if (!same(record.status, job.status)) {
       const copy = editable(job);
       copy.status = record.status;
@@ -109,7 +116,7 @@ export function runJobController(context: ControlContext, signal: AbortSignal): 
   const release = async (pod: ObservedPod) => {
     releasedUids.add(pod.metadata.uid);
     try {
-      await untrack(client, pod);
+      await removeTrackingFinalizer(client, pod);
     } catch (error) {
       releasedUids.delete(pod.metadata.uid);
       if (!isNotFound(error)) throw error;
@@ -118,10 +125,10 @@ export function runJobController(context: ControlContext, signal: AbortSignal): 
 
   const execute = async (job: Observed<Job>, plan: JobPlan): Promise<{ created: number; error?: unknown }> => {
     try {
-      await waitForAll(plan.track.map((pod) => track(client, pod)));
+      await waitForAll(plan.restoreFinalizer.map((pod) => addTrackingFinalizer(client, pod)));
       await waitForAll(plan.terminate.map((pod) => control.delete(job, pod)));
       await waitForAll(
-        plan.dismiss.map(async (pod) => {
+        plan.deleteUncounted.map(async (pod) => {
           if (isTracked(pod)) await release(pod);
           await control.delete(job, pod);
         }),

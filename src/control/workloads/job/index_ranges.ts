@@ -5,7 +5,7 @@
 export type IndexRanges = readonly (readonly [first: number, last: number])[];
 
 /** Parses the status format. Malformed parts and indexes of `completions` or higher are ignored. */
-export function readIndexes(text: string | undefined, completions: number): IndexRanges {
+export function parseIndexes(text: string | undefined, completions: number): IndexRanges {
   const ranges: [number, number][] = [];
   for (const part of (text ?? "").split(",")) {
     const [, first, last = first] = /^(\d+)(?:-(\d+))?$/.exec(part) ?? [];
@@ -18,7 +18,7 @@ export function readIndexes(text: string | undefined, completions: number): Inde
 /**
  * Formats the ranges for the Job status. Two consecutive indexes are written as "3,4", and three or more as a range.
  */
-export function writeIndexes(ranges: IndexRanges): string {
+export function formatIndexes(ranges: IndexRanges): string {
   return ranges
     .map(([first, last]) => (first === last ? String(first) : `${first}${last === first + 1 ? "," : "-"}${last}`))
     .join(",");

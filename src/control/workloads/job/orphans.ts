@@ -11,7 +11,7 @@ import type { ObservedPod } from "../../pod_state.ts";
 import { isFinished } from "./conditions.ts";
 import { isManagedByJobController } from "./controller.ts";
 import { isTracked } from "./pod.ts";
-import { untrack } from "./tracking.ts";
+import { removeTrackingFinalizer } from "./tracking.ts";
 
 /**
  * Removes the tracking finalizer from pods that no Job will count, because their Job is deleted or finished, or no
@@ -53,7 +53,7 @@ export function runJobOrphans(context: ControlContext, signal: AbortSignal): Pro
     const job = owner && (await getJobIfExists(pod.metadata.namespace, owner.name));
     if (job !== undefined && job.metadata.uid === owner?.uid && !(isManagedByJobController(job) && isFinished(job)))
       return;
-    await untrack(client, pod);
+    await removeTrackingFinalizer(client, pod);
   };
   const getJobIfExists = async (namespace: string | undefined, name: string): Promise<Observed<Job> | undefined> => {
     try {

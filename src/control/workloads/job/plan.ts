@@ -27,7 +27,7 @@ export interface JobView {
   /** The pods that the Job controls, with the controller's pending writes applied. */
   readonly pods: readonly ObservedPod[];
   /** Whether `pods` is complete, including recently created pods. */
-  readonly isSettled: boolean;
+  readonly isPodListComplete: boolean;
   /** The consecutive pod failures that were recorded so far, as last returned by `consecutiveFailures`. */
   readonly failures: readonly PodFailure[];
   readonly nowMs: number;
@@ -47,46 +47,46 @@ export interface JobPlan {
    * Pods to delete without counting them, because the Job was suspended or scaled down. Their tracking finalizer is
    * removed first.
    */
-  readonly dismiss: readonly ObservedPod[];
+  readonly deleteUncounted: readonly ObservedPod[];
   /**
    * Active pods that need the tracking finalizer again. This happens if the finalizer was removed in order to delete
    * the pod, and the deletion then failed.
    */
-  readonly track: readonly ObservedPod[];
+  readonly restoreFinalizer: readonly ObservedPod[];
   readonly requeueAfterMs?: number;
 }
 
-const emptyPlan: JobPlan = { create: [], terminate: [], dismiss: [], track: [] };
+const emptyPlan: JobPlan = { create: [], terminate: [], deleteUncounted: [], restoreFinalizer: [] };
 
-export function planJob({ job, pods, isSettled, failures, nowMs }: JobView): JobPlan {
+export function planJob({ job, pods, isPodListComplete, failures, nowMs }: JobView): JobPlan {
   if (job.metadata.deletionTimestamp !== undefined) return emptyPlan;
   const tally = tallyJob(job, pods);
   const { active } = tally;
-  const retryIfUnsettled = isSettled ? {} : { requeueAfterMs: 1000 };
+  const retryIfUnsettled = isPodListComplete ? {} : { requeueAfterMs: 1000 };
   if (recordedVerdict(job) !== undefined) return { ...emptyPlan, terminate: active, ...retryIfUnsettled };
-  if (!isSettled) return { ...emptyPlan, ...retryIfUnsettled };
+  if (!isPodListComplete) return { ...emptyPlan, ...retryIfUnsettled };
   const verdict = jobVerdict(job, pods, tally, nowMs);
   if (verdict !== undefined) return { ...emptyPlan, verdict };
 
-  const wantedCount = job.spec.suspend === true ? 0 : wantedPods(job, tally);
-  const dismiss = surplusPods(job, active, wantedCount).slice(0, burstReplicas);
-  const track = active.filter((pod) => !isTracked(pod) && !dismiss.includes(pod));
+  const wantedCount = job.spec.suspend === true ? 0 : desiredActiveCount(job, tally);
+  const deleteUncounted = surplusPods(job, active, wantedCount).slice(0, burstReplicas);
+  const restoreFinalizer = active.filter((pod) => !isTracked(pod) && !deleteUncounted.includes(pod));
   const deadlineDelayMs = msUntilDeadline(job, nowMs);
   const terminatingPods = replacesOnlyFailed(job) ? pods.filter(isTerminating) : [];
   const missingCount = Math.min(wantedCount - active.length - terminatingPods.length, burstReplicas);
-  if (dismiss.length > 0 || missingCount <= 0)
-    return { ...emptyPlan, dismiss, track, ...earliestRequeue(deadlineDelayMs) };
+  if (deleteUncounted.length > 0 || missingCount <= 0)
+    return { ...emptyPlan, deleteUncounted, restoreFinalizer, ...earliestRequeue(deadlineDelayMs) };
 
   const hasPerIndexLimit = job.spec.backoffLimitPerIndex !== undefined;
   const recentFailures = consecutiveFailures(job, failures, pods);
   const delayMs = hasPerIndexLimit
     ? 0
     : remainingBackoffMs(recentFailures.length, recentFailures.at(-1)?.atMs ?? 0, nowMs);
-  if (delayMs > 0) return { ...emptyPlan, track, ...earliestRequeue(deadlineDelayMs, delayMs) };
+  if (delayMs > 0) return { ...emptyPlan, restoreFinalizer, ...earliestRequeue(deadlineDelayMs, delayMs) };
   if (!isIndexed(job))
     return {
       ...emptyPlan,
-      track,
+      restoreFinalizer,
       create: Array.from({ length: missingCount }, () => jobPod(job)),
       ...earliestRequeue(deadlineDelayMs),
     };
@@ -101,7 +101,7 @@ export function planJob({ job, pods, isSettled, failures, nowMs }: JobView): Job
   const dueIndexes = indexes.filter((_, at) => delays[at] === 0);
   return {
     ...emptyPlan,
-    track,
+    restoreFinalizer,
     create: dueIndexes.map((index) => jobPod(job, index, tally.toReplace.get(index))),
     ...earliestRequeue(deadlineDelayMs, ...delays.filter((delay) => delay > 0)),
   };
@@ -112,7 +112,7 @@ export function isTerminating(pod: ObservedPod): boolean {
 }
 
 /** How many pods should be active. If `completions` is not set, no pod is started after the first success. */
-function wantedPods({ spec }: Observed<Job>, { succeeded, active }: JobTally): number {
+function desiredActiveCount({ spec }: Observed<Job>, { succeeded, active }: JobTally): number {
   const parallelism = spec.parallelism ?? 1;
   if (spec.completions === undefined) return succeeded > 0 ? active.length : parallelism;
   return Math.min(parallelism, spec.completions - succeeded);

@@ -6,7 +6,7 @@ import { isPodActive, isPodReady, type ObservedPod } from "../../pod_state.ts";
 import { nonZero } from "../deployment/status.ts";
 import { recordedVerdict, type Verdict } from "./conditions.ts";
 import { matchFailurePolicy } from "./failure_policy.ts";
-import { writeIndexes } from "./index_ranges.ts";
+import { formatIndexes } from "./index_ranges.ts";
 import { isTerminating } from "./plan.ts";
 import { completionIndex, hasFailed, isIndexed, isTracked } from "./pod.ts";
 import { tallyJob } from "./tally.ts";
@@ -20,11 +20,11 @@ export interface ReconciledJob {
   /** The pods after the plan was executed. */
   readonly pods: readonly ObservedPod[];
   /** The number of pods that were just created. They are not in `pods`. */
-  readonly created: number;
+  readonly createdCount: number;
   /** A newly decided outcome. */
   readonly verdict?: Verdict | undefined;
   /** Whether `pods` is complete, apart from the pods that were just created. */
-  readonly isSettled: boolean;
+  readonly isPodListComplete: boolean;
   readonly nowMs: number;
 }
 
@@ -49,7 +49,7 @@ export interface JobRecord {
  *
  * The Job finishes when no pod is uncounted, active or terminating.
  */
-export function recordJob({ job, pods, created, verdict, isSettled, nowMs }: ReconciledJob): JobRecord {
+export function recordJob({ job, pods, createdCount, verdict, isPodListComplete, nowMs }: ReconciledJob): JobRecord {
   const { spec, status: oldStatus, metadata } = job;
   const tally = tallyJob(job, pods);
   const trackedUids = new Set(pods.filter(isTracked).map((pod) => pod.metadata.uid));
@@ -95,12 +95,12 @@ export function recordJob({ job, pods, created, verdict, isSettled, nowMs }: Rec
     setCondition(conditions, verdict.succeeded ? "SuccessCriteriaMet" : "FailureTarget", "True", verdict, nowMs);
   else if (recordedOutcome !== undefined) {
     const uncountedCount = uncounted.succeeded.length + uncounted.failed.length;
-    if (isSettled && active.length + terminating + podsToRelease.length + uncountedCount === 0) {
+    if (isPodListComplete && active.length + terminating + podsToRelease.length + uncountedCount === 0) {
       setCondition(conditions, recordedOutcome.succeeded ? "Complete" : "Failed", "True", recordedOutcome, nowMs);
       if (recordedOutcome.succeeded) completionTime = rfc3339(nowMs);
       events.push(...finalEvents(recordedOutcome, succeeded > (spec.completions ?? Number.POSITIVE_INFINITY)));
     }
-  } else if (isSettled && !isDeleted) {
+  } else if (isPodListComplete && !isDeleted) {
     const suspended = spec.suspend === true;
     const change = suspended
       ? { reason: "JobSuspended", message: "Job suspended" }
@@ -112,15 +112,15 @@ export function recordJob({ job, pods, created, verdict, isSettled, nowMs }: Rec
     }
   }
 
-  const completedIndexes = writeIndexes(tally.completedIndexes);
+  const completedIndexes = formatIndexes(tally.completedIndexes);
   return {
     status: {
       ...(conditions.length > 0 ? { conditions } : {}),
       ...(startTime === undefined ? {} : { startTime }),
       ...(completionTime === undefined ? {} : { completionTime }),
-      ...nonZero({ active: active.length + created, succeeded, failed }),
+      ...nonZero({ active: active.length + createdCount, succeeded, failed }),
       ...(completedIndexes === "" ? {} : { completedIndexes }),
-      ...(tally.failedIndexes === undefined ? {} : { failedIndexes: writeIndexes(tally.failedIndexes) }),
+      ...(tally.failedIndexes === undefined ? {} : { failedIndexes: formatIndexes(tally.failedIndexes) }),
       uncountedTerminatedPods: {
         ...(uncounted.succeeded.length > 0 ? { succeeded: uncounted.succeeded } : {}),
         ...(uncounted.failed.length > 0 ? { failed: uncounted.failed } : {}),

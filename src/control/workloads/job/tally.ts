@@ -3,7 +3,7 @@ import type { Observed } from "../../../kinds/kind.ts";
 import { isPodActive, type ObservedPod } from "../../pod_state.ts";
 import { recordedVerdict } from "./conditions.ts";
 import { matchFailurePolicy } from "./failure_policy.ts";
-import { countIndexes, hasIndex, type IndexRanges, readIndexes, withIndexes } from "./index_ranges.ts";
+import { countIndexes, hasIndex, type IndexRanges, parseIndexes, withIndexes } from "./index_ranges.ts";
 import { completionIndex, earlierFailures, finishedAtMs, hasFailed, isIndexed, isTracked } from "./pod.ts";
 
 /** A Job's current counts: those in its status, plus the pods that are not counted yet. */
@@ -44,7 +44,7 @@ export function tallyJob(job: Observed<Job>, pods: readonly ObservedPod[]): JobT
   const completions = spec.completions ?? 0;
   const completedIndexes = isIndexed(job)
     ? withIndexes(
-        readIndexes(status.completedIndexes, completions),
+        parseIndexes(status.completedIndexes, completions),
         newlySucceeded.flatMap((pod) => indexOf(pod) ?? []),
       )
     : [];
@@ -54,7 +54,7 @@ export function tallyJob(job: Observed<Job>, pods: readonly ObservedPod[]): JobT
     limit === undefined
       ? undefined
       : withIndexes(
-          readIndexes(status.failedIndexes, completions),
+          parseIndexes(status.failedIndexes, completions),
           newlyFailed
             .filter((pod) => {
               // Once the outcome is decided, the Job controller deletes the remaining pods. These deletions do not mark

@@ -4,12 +4,12 @@ import type { ObservedPod } from "../../pod_state.ts";
 import { trackingFinalizer, withTracking } from "./pod.ts";
 
 /** Adds the finalizer that keeps the pod until its Job has counted it. Throws a 409 Conflict if the pod has changed. */
-export async function track(client: Client, pod: ObservedPod): Promise<void> {
+export async function addTrackingFinalizer(client: Client, pod: ObservedPod): Promise<void> {
   await setFinalizers(client, pod, withTracking(pod.metadata.finalizers));
 }
 
 /** Removes the tracking finalizer. Throws a 409 Conflict if the pod has changed. */
-export async function untrack(client: Client, pod: ObservedPod): Promise<void> {
+export async function removeTrackingFinalizer(client: Client, pod: ObservedPod): Promise<void> {
   await setFinalizers(
     client,
     pod,

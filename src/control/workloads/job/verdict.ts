@@ -4,7 +4,7 @@ import { timeMs } from "../../../kinds/meta/timestamp.ts";
 import type { ObservedPod } from "../../pod_state.ts";
 import type { Verdict } from "./conditions.ts";
 import { matchFailurePolicy } from "./failure_policy.ts";
-import { countIndexes, countShared, readIndexes } from "./index_ranges.ts";
+import { countIndexes, countShared, parseIndexes } from "./index_ranges.ts";
 import { hasFailed } from "./pod.ts";
 import type { JobTally } from "./tally.ts";
 
@@ -80,7 +80,7 @@ function matchingSuccessRule({ spec }: Observed<Job>, { completedIndexes, succee
   if (succeeded === 0) return -1;
   return (spec.successPolicy?.rules ?? []).findIndex(({ succeededIndexes, succeededCount }) => {
     if (succeededIndexes === undefined) return succeededCount !== undefined && succeeded >= succeededCount;
-    const requiredIndexes = readIndexes(succeededIndexes, spec.completions ?? 0);
+    const requiredIndexes = parseIndexes(succeededIndexes, spec.completions ?? 0);
     const succeededRequiredCount = countShared(requiredIndexes, completedIndexes);
     return requiredIndexes.length > 0 && succeededRequiredCount >= (succeededCount ?? countIndexes(requiredIndexes));
   });

@@ -8,8 +8,8 @@ export function runReplicaSetController(context: ControlContext, signal: AbortSi
     {
       kind: replicaSetKind,
       component: "replicaset-controller",
-      view: (replicaSet) => replicaSet,
-      status: (status) => status,
+      asReplicaSet: (replicaSet) => replicaSet,
+      supportedStatus: (status) => status,
       withStatus: (replicaSet, status) => ({ ...editable(replicaSet), status }),
     },
     context,

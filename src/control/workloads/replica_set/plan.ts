@@ -23,7 +23,7 @@ export interface ReplicaSetView {
   /** The pods that the ReplicaSet controls, except those with a pending delete request. */
   readonly pods: readonly ObservedPod[];
   /** The number of pods per node, including those of the owning Deployment's other ReplicaSets. */
-  relatedOnNode(): ReadonlyMap<string, number>;
+  relatedPodCountByNode(): ReadonlyMap<string, number>;
   /**
    * Maps a pod's UID to its slot. A slot identifies one replica's set of volumes. Only the pods of a Docker Compose
    * service whose image declares VOLUME paths have one. Newer slots sort after older slots.
@@ -52,7 +52,7 @@ export function planReplicaSet(view: ReplicaSetView): ReplicaSetPlan {
   const active = pods.filter(isReplica);
   const missing = (replicaSet.spec.replicas ?? 1) - active.length;
   if (missing >= 0) return { create: Math.min(missing, burstReplicas), remove: [] };
-  const relatedOnNode = view.relatedOnNode();
+  const relatedOnNode = view.relatedPodCountByNode();
   const slots = view.slots?.();
   // As in Compose, the replica that was added last is removed first, even if an older one is unhealthy or has
   // restarted.

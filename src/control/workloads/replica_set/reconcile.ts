@@ -32,9 +32,9 @@ export interface ReplicaKind<T extends KubeObject> {
   /** The component name used in events. */
   readonly component: string;
   /** Presents the object as a ReplicaSet, without changing its apiVersion, kind and metadata. */
-  view(object: Observed<T>): Observed<ReplicaSet>;
+  asReplicaSet(object: Observed<T>): Observed<ReplicaSet>;
   /** Drops the ReplicaSet status fields that this kind does not have. */
-  status(status: ReplicaSetStatus): ReplicaSetStatus;
+  supportedStatus(status: ReplicaSetStatus): ReplicaSetStatus;
   withStatus(object: Observed<T>, status: ReplicaSetStatus): T;
 }
 
@@ -61,7 +61,7 @@ export function reconcileReplicas<T extends KubeObject>(
     kind: adapter.kind,
     owners,
     owned: pods,
-    mayAdopt: (owner, { metadata }) => matchesSelector(adapter.view(owner).spec.selector, metadata.labels),
+    mayAdopt: (owner, { metadata }) => matchesSelector(adapter.asReplicaSet(owner).spec.selector, metadata.labels),
   });
 
   const reconcile: ControllerOptions["reconcile"] = async (key) => {
@@ -71,8 +71,8 @@ export function reconcileReplicas<T extends KubeObject>(
       podControl.forget(key);
       return;
     }
-    const settled = await podControl.isSettled(key);
-    const replicaSet = adapter.view(object);
+    const settled = await podControl.areExpectationsSatisfied(key);
+    const replicaSet = adapter.asReplicaSet(object);
     const claims = claim(replicaSet, replicaSet.spec.selector, podsFor(replicaSet));
     if (await enforceClaims(client, adapter.kind, replicaSet, podKind, claims)) return;
     let failure: Failure | undefined;
@@ -82,7 +82,7 @@ export function reconcileReplicas<T extends KubeObject>(
       const plan = planReplicaSet({
         replicaSet,
         pods: claims.owned.filter(({ metadata }) => !expectations.isBeingDeleted(metadata.uid)),
-        relatedOnNode: () => countRelatedPodsByNode(replicaSet),
+        relatedPodCountByNode: () => countRelatedPodsByNode(replicaSet),
         slots: () => slotsByPod(volumes.list()),
       });
       try {
@@ -101,7 +101,7 @@ export function reconcileReplicas<T extends KubeObject>(
         if (failure !== undefined) failure = { ...failure, message: describeError(error) };
       }
     } else failure = failureOf(replicaSet);
-    const status = adapter.status(replicaSetStatus(replicaSet, claims.owned, failure, clock.now()));
+    const status = adapter.supportedStatus(replicaSetStatus(replicaSet, claims.owned, failure, clock.now()));
     if (!same(status, replicaSet.status)) await client.updateStatus(adapter.kind, adapter.withStatus(object, status));
     if (cause !== undefined) throw cause;
     // The cache does not show the new pods yet. Their watch events trigger another reconcile, so this requeue is only a

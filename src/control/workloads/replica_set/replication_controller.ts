@@ -9,11 +9,11 @@ export function runReplicationController(context: ControlContext, signal: AbortS
     {
       kind: replicationControllerKind,
       component: "replication-controller",
-      view: (controller) => ({
+      asReplicaSet: (controller) => ({
         ...controller,
         spec: { ...controller.spec, selector: { matchLabels: controller.spec.selector } },
       }),
-      status: ({ terminatingReplicas: _unknown, ...status }) => status,
+      supportedStatus: ({ terminatingReplicas: _unknown, ...status }) => status,
       withStatus: (controller, status) => ({ ...editable(controller), status }),
     },
     context,

@@ -75,7 +75,7 @@ export function runStatefulSetController(context: ControlContext, signal: AbortS
     );
     if (podOwnersChanged || revisionOwnersChanged) return;
     // Wait until the cache shows the newly created pods, which would otherwise be mistaken for missing ones.
-    if (!expectations.isSettled(key)) return { requeueAfterMs: 1000 };
+    if (!expectations.isSatisfied(key)) return { requeueAfterMs: 1000 };
     const { template } = set.spec;
     const { revision: updateRevision, collisionCount } = await applyRevisionStep(
       client,
@@ -153,7 +153,7 @@ export function runStatefulSetController(context: ControlContext, signal: AbortS
     if (existingPvcs.some((each) => each !== undefined && isOwnedByEarlierPod(each, name))) return false;
     try {
       await createClaims(set, ordinal, name);
-      expectations.created(key, await client.create(podKind, newPod));
+      expectations.expectCreation(key, await client.create(podKind, newPod));
     } catch (error) {
       // AlreadyExists means that the cache is stale, so no failure event is recorded. The pod's watch event triggers
       // another reconcile.
@@ -202,11 +202,11 @@ export function runStatefulSetController(context: ControlContext, signal: AbortS
   };
 
   const deletePod = async (set: ObservedSet, { metadata }: ObservedPod) => {
-    expectations.deleting(metadata.uid);
+    expectations.expectDeletion(metadata.uid);
     try {
       await client.delete(podKind, metadata, { preconditions: { uid: metadata.uid } });
     } catch (error) {
-      expectations.deletionFailed(metadata.uid);
+      expectations.cancelDeletion(metadata.uid);
       if (isNotFound(error)) return;
       report(set, "delete", metadata.name, error);
       throw error;

@@ -62,18 +62,18 @@ export class Http2Session implements Http2ConnectionOwner {
         defer: afterTick,
         monotonicMs: realClock.monotonicMs,
         clock: realClock,
-        isPaced: true,
-        transportBytes: writeChunkBytes,
+        usesManualFlowControl: true,
+        maxTransportBytes: writeChunkBytes,
         ...limits,
       },
       this,
     );
-    bytes.feed(this.http2);
+    bytes.pipeTo(this.http2);
   }
 
   /** Sends GOAWAY. The connection closes when the requests in flight have completed. */
   sendGoAway(reason: string): void {
-    this.http2.leave(reason);
+    this.http2.closeGracefully(reason);
   }
 
   opened(stream: Http2Stream, headers: HeaderList, isEnd: boolean): StreamOwner {
@@ -161,7 +161,7 @@ class Exchange implements StreamOwner {
   async #respond(response: Response): Promise<void> {
     const [http2, stream] = [this.#http2, this.#stream];
     const headers = encodeHeaderList(headersOf(response));
-    if (this.#head.method === "HEAD" || stream.isOver) {
+    if (this.#head.method === "HEAD" || stream.isClosed) {
       await response.body?.cancel();
       http2.respond(stream, headers, noBytes);
     } else if (fitsInOneWrite(response)) http2.respond(stream, headers, new Uint8Array(await response.arrayBuffer()));
@@ -173,7 +173,7 @@ class Exchange implements StreamOwner {
       });
       await this.#streamBody(response.body);
     } else http2.respond(stream, headers, noBytes);
-    if (!stream.isOver)
+    if (!stream.isClosed)
       await new Promise<void>((resolve) => {
         stream.onSent = resolve;
       });
@@ -186,7 +186,7 @@ class Exchange implements StreamOwner {
     const { done, cancel } = pipeBody(body, (chunk) => {
       http2.send(stream, chunk);
       const pause = yieldAfter(chunk.length);
-      if (!stream.isBackpressured || stream.isOver) return pause;
+      if (!stream.isBackpressured || stream.isClosed) return pause;
       return new Promise<void>((resolve) => {
         this.#wake = resolve;
       });

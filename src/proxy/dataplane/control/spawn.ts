@@ -317,8 +317,8 @@ export async function stopProxy(path: string, options: StopProxyOptions): Promis
     connection.close();
   }
   const deadlineMs = clock.monotonicMs() + 5000;
-  while (directory.holder() !== undefined && clock.monotonicMs() < deadlineMs) await sleep(clock, pollMs);
-  const holder = directory.holder();
+  while (directory.lockHolderPid() !== undefined && clock.monotonicMs() < deadlineMs) await sleep(clock, pollMs);
+  const holder = directory.lockHolderPid();
   if (holder !== undefined) process.kill(holder, "SIGKILL");
   if (lastState !== undefined && !areRulesRemoved && !keepsRules)
     await removeFromHost(lastState.serviceCidr, defaultPrivateAddress);

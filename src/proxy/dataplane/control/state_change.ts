@@ -29,7 +29,7 @@ export interface ListChange<T> {
 
 export const listenerKey = ({ key }: Listener) => key;
 /** Returns the sort key of a Service's DNS records. The trailing colon makes these keys sort like listener keys. */
-export const namedKey = ({ namespace, name }: NamedService) => `${namespace}/${name}:`;
+export const dnsServiceKey = ({ namespace, name }: NamedService) => `${namespace}/${name}:`;
 
 const isSame = (a: unknown, b: unknown) => a === b || JSON.stringify(a) === JSON.stringify(b);
 
@@ -45,7 +45,7 @@ export function changeBetween(from: ProxyState, to: ProxyState): StateChange | u
   const dnsServiceLists = [from.names?.services ?? [], to.names?.services ?? []] as const;
   const areSorted =
     [from, to].every(({ listeners }) => isSorted(listeners, listenerKey)) &&
-    dnsServiceLists.every((services) => isSorted(services, namedKey));
+    dnsServiceLists.every((services) => isSorted(services, dnsServiceKey));
   if (!areSorted || !isSame(otherFields(from), otherFields(to))) return undefined;
   const change = {
     from: from.generation,
@@ -54,7 +54,7 @@ export function changeBetween(from: ProxyState, to: ProxyState): StateChange | u
     ...(isSame(from.ownEndpoints, to.ownEndpoints) ? {} : { ownEndpoints: to.ownEndpoints ?? [] }),
     ...(isSame(from.keptPorts, to.keptPorts) ? {} : { keptPorts: to.keptPorts ?? [] }),
     ...(isSame(from.healthChecks, to.healthChecks) ? {} : { healthChecks: to.healthChecks ?? [] }),
-    ...(dnsServiceLists[0] === dnsServiceLists[1] ? {} : { named: listChange(...dnsServiceLists, namedKey) }),
+    ...(dnsServiceLists[0] === dnsServiceLists[1] ? {} : { named: listChange(...dnsServiceLists, dnsServiceKey) }),
   };
   return change.listeners.put.length * 2 > to.listeners.length + 100 ? undefined : change;
 }
@@ -70,7 +70,7 @@ export function applyStateChange(from: ProxyState, change: StateChange): ProxySt
   const names =
     from.names === undefined || named === undefined
       ? from.names
-      : { ...from.names, services: applyListChange(from.names.services, named, namedKey) };
+      : { ...from.names, services: applyListChange(from.names.services, named, dnsServiceKey) };
   return {
     ...from,
     ...otherFields,

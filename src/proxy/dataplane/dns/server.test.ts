@@ -25,7 +25,7 @@ afterEach(() => {
 async function serve(tcp: TcpSockets, exchange: Exchange) {
   const forwarder = new Forwarder({ exchange, clock: realClock, random: realRandom });
   const resolver = new Resolver({ clock: realClock, forwarder, servers: () => ["192.0.2.53:53"] });
-  resolver.use(names, []);
+  resolver.setRecords(names, []);
   const ports = { udp: 0, tcp: 0 };
   const server = await startDnsServer({ tcp, udp: bunUdp, clock: realClock, resolver, address, ports });
   cleanups.push(() => server.close());

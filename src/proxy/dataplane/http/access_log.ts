@@ -24,7 +24,7 @@ const maxBytes = 64 << 20;
 export class AccessLog {
   readonly #path: string;
   readonly #clock: Clock;
-  #isOn = false;
+  #isEnabled = false;
   #nextCheckMs = Number.NEGATIVE_INFINITY;
   #lines: string[] = [];
 
@@ -34,11 +34,11 @@ export class AccessLog {
   }
 
   /** Whether logging is enabled. Checks for the file at most every 5 s. `nowMs` is the monotonic time. */
-  isOn(nowMs: number): boolean {
-    if (nowMs < this.#nextCheckMs) return this.#isOn;
+  isEnabled(nowMs: number): boolean {
+    if (nowMs < this.#nextCheckMs) return this.#isEnabled;
     this.#nextCheckMs = nowMs + checkIntervalMs;
-    this.#isOn = existsSync(this.#path);
-    return this.#isOn;
+    this.#isEnabled = existsSync(this.#path);
+    return this.#isEnabled;
   }
 
   add(client: Client, request: ClientRequest, { status, sentBytes, durationMs, route }: LoggedResponse): void {
@@ -63,7 +63,7 @@ export class AccessLog {
       await appendFile(this.#path, text);
     } catch {
       // Either the file was removed to disable logging, or the disk is full. Neither must affect requests.
-      this.#isOn = false;
+      this.#isEnabled = false;
     }
   }
 }

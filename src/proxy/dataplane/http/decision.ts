@@ -13,7 +13,7 @@ import { type Affinity, affinityOf } from "./upstream/affinity.ts";
 
 export interface DecisionDependencies {
   /** Returns a random number in [0, 1). */
-  readonly fraction: () => number;
+  readonly randomFraction: () => number;
   readonly requestId: () => string;
   /** Wall-clock time. */
   readonly nowMs: () => number;
@@ -23,13 +23,13 @@ export interface DecisionDependencies {
 /** The result of routing a request: either a local response, or a backend to forward it to. */
 export interface Decision {
   /** The matched route's runtime state, such as its backends and metrics. Absent if no route matches. */
-  readonly live?: LiveRoute;
+  readonly liveRoute?: LiveRoute;
   readonly route?: HttpRoute;
   readonly response?: LocalResponse;
   /** Applied to both local and backend responses. */
   readonly responseChanges: readonly HttpHeaderChange[];
   /** Callbacks to run when the request completes, for example to release a concurrency limit. */
-  readonly releases?: readonly (() => void)[];
+  readonly releaseCallbacks?: readonly (() => void)[];
   /** The request to send to a backend. Absent if the proxy responds itself. */
   readonly call?: {
     readonly backend: LiveBackend;
@@ -41,7 +41,7 @@ export interface Decision {
 
 const none: readonly never[] = [];
 const errorDecision = (status: number, match?: Match<LiveRoute>): Decision => ({
-  ...(match === undefined ? {} : { live: match.data, route: match.route }),
+  ...(match === undefined ? {} : { liveRoute: match.data, route: match.route }),
   response: errorPage(status),
   responseChanges: none,
 });
@@ -64,31 +64,37 @@ export function decide(
   if (typeof match === "string") return errorDecision(statusWithoutRoute[match]);
   const { route, data: liveRoute } = match;
   if (route.maxBodyBytes !== undefined && request.length > route.maxBodyBytes) return errorDecision(413, match);
-  const backend = chooseBackend(liveRoute, request.headers, dependencies.fraction);
+  const backend = chooseBackend(liveRoute, request.headers, dependencies.randomFraction);
   const affinity = backend && affinityOf(backend, { client, request, match }, dependencies.nowMs);
   const headers = () => forwardedHeaders(client, request, dependencies.requestId);
   if (route.filters === undefined && backend?.state.filters === undefined && match.alsoGuardedBy === undefined) {
     if (backend === undefined) return errorDecision(500, match);
     const { method, target, authority, length, upgrade } = request;
     const head = { method, target, authority, headers: headers(), length, upgrade };
-    return { live: liveRoute, route, responseChanges: none, call: { backend, head, mirrors: none, affinity } };
+    return { liveRoute, route, responseChanges: none, call: { backend, head, mirrors: none, affinity } };
   }
 
   const ownFilters = [...(route.filters ?? none), ...(backend?.state.filters ?? none)];
   // A backend may interpret an ambiguous path as the path of another route, so apply that route's access filters too.
   const inheritedSteps = inheritedGuards(match);
   const filters = [...ownFilters, ...inheritedSteps.map(({ filter }) => filter)];
-  const plan = new Plan(client, request, match, dependencies.fraction);
+  const plan = new Plan(client, request, match, dependencies.randomFraction);
   const releases: (() => void)[] = [];
   const finish = (): Decision => {
     const { response, responseChanges, requestChanges, target, authority } = plan;
-    if (response !== undefined) return { live: liveRoute, route, response, responseChanges, releases };
-    if (backend === undefined) return { ...errorDecision(500, match), releases };
+    if (response !== undefined) return { liveRoute, route, response, responseChanges, releaseCallbacks: releases };
+    if (backend === undefined) return { ...errorDecision(500, match), releaseCallbacks: releases };
     const changedHeaders = requestChanges.reduce<readonly string[]>(changeHeaders, headers());
     const { method, length, upgrade } = request;
     const head = { method, target, authority, headers: changedHeaders, length, upgrade };
     const mirrors = plan.mirrors.flatMap((mirror) => liveRoute.filterBackends.get(mirror) ?? []);
-    return { live: liveRoute, route, responseChanges, releases, call: { backend, head, mirrors, affinity } };
+    return {
+      liveRoute,
+      route,
+      responseChanges,
+      releaseCallbacks: releases,
+      call: { backend, head, mirrors, affinity },
+    };
   };
   const applyFrom = (from: number): Decision | Promise<Decision> => {
     const pendingCheck = plan.applyFilters(filters, from);

@@ -72,11 +72,11 @@ export class Exchange implements ClientEvents, UpstreamEvents, EndpointOutcome, 
   #failedSends = 0;
   /** The number of retries under the route's retry policy. */
   #retries = 0;
-  #backoff: { cancel(): void } | undefined;
+  #backoffTimer: { cancel(): void } | undefined;
   /** Whether the connection came from the keep-alive pool. */
   #isReused = false;
   #connecting: { cancel(): void } | undefined;
-  #call: UpstreamRequest | undefined;
+  #upstreamRequest: UpstreamRequest | undefined;
   /** The backend connection after a protocol upgrade, such as to WebSocket. */
   #tunnel: Wire | undefined;
   #mirrors: readonly Mirror[] = [];
@@ -97,7 +97,7 @@ export class Exchange implements ClientEvents, UpstreamEvents, EndpointOutcome, 
   /** The monotonic deadline for the entire request, from the Gateway API's timeouts. */
   #requestDeadlineMs = unlimited;
   #isFinished = false;
-  #releases: Decision["releases"];
+  #releaseCallbacks: Decision["releaseCallbacks"];
 
   constructor(
     client: Client,
@@ -113,7 +113,7 @@ export class Exchange implements ClientEvents, UpstreamEvents, EndpointOutcome, 
   }
 
   get bufferedBytes(): number {
-    const unwritten = this.#call?.bufferedBytes ?? this.#tunnel?.unwrittenBytes ?? 0;
+    const unwritten = this.#upstreamRequest?.bufferedBytes ?? this.#tunnel?.unwrittenBytes ?? 0;
     return Math.max(unwritten, this.#replayBody === undefined ? 0 : this.#replayBytes);
   }
 
@@ -127,13 +127,13 @@ export class Exchange implements ClientEvents, UpstreamEvents, EndpointOutcome, 
     decision.then((decided) => this.#execute(decided)).catch((error: unknown) => this.#internalError(error));
   }
 
-  #execute({ live, route, response, responseChanges, call, releases }: Decision): void {
+  #execute({ liveRoute, route, response, responseChanges, call, releaseCallbacks }: Decision): void {
     if (this.#isFinished) {
-      for (const release of releases ?? []) release();
+      for (const release of releaseCallbacks ?? []) release();
       return;
     }
-    this.#releases = releases;
-    this.#liveRoute = live;
+    this.#releaseCallbacks = releaseCallbacks;
+    this.#liveRoute = liveRoute;
     this.#route = route;
     this.#responseChanges = responseChanges;
     if (response !== undefined || call === undefined) {
@@ -190,14 +190,16 @@ export class Exchange implements ClientEvents, UpstreamEvents, EndpointOutcome, 
   // Choosing an endpoint.
 
   #attempt(): void {
-    const endpoint = this.#mayRetry() ? this.#pick() : undefined;
+    const endpoint = this.#mayRetry() ? this.#pickEndpoint() : undefined;
     if (endpoint === undefined) {
       this.#respondLocally(errorPage(this.#endpoint === undefined ? 503 : this.#hasConnectTimedOut ? 504 : 502));
       return;
     }
     this.#endpoint = endpoint;
     // If the previous attempt failed on a reused connection, open a new connection this time.
-    const idleConnection = this.#isReused ? undefined : endpoint.take(idempotentMethods.has(this.#request.method));
+    const idleConnection = this.#isReused
+      ? undefined
+      : endpoint.takePooledConnection(idempotentMethods.has(this.#request.method));
     this.#isReused = idleConnection !== undefined;
     if (idleConnection !== undefined) {
       this.connected(idleConnection);
@@ -219,10 +221,10 @@ export class Exchange implements ClientEvents, UpstreamEvents, EndpointOutcome, 
     this.#isReused = false;
     if (this.#backend?.balancer.endpoints.every((endpoint) => this.#triedEndpoints?.has(endpoint)))
       this.#triedEndpoints?.clear();
-    const { edge, fraction } = this.#dependencies;
-    const factor = Math.min(maxBackoffFactor, 2 ** this.#retries++ * (1 + fraction() / 2));
-    this.#backoff = edge.clock.schedule(policy.backoffMs * factor, () => {
-      this.#backoff = undefined;
+    const { edge, randomFraction } = this.#dependencies;
+    const factor = Math.min(maxBackoffFactor, 2 ** this.#retries++ * (1 + randomFraction() / 2));
+    this.#backoffTimer = edge.clock.schedule(policy.backoffMs * factor, () => {
+      this.#backoffTimer = undefined;
       this.#attempt();
     });
     this.#restartTimeout();
@@ -230,7 +232,7 @@ export class Exchange implements ClientEvents, UpstreamEvents, EndpointOutcome, 
   }
 
   /** Retries the request after an endpoint has failed, or responds with an error if no retry is allowed. */
-  #tryAnother(): void {
+  #tryAnotherEndpoint(): void {
     if (this.#route?.retryPolicy === undefined) this.#attempt();
     else if (!this.#retryByPolicy()) this.#respondLocally(errorPage(this.#hasConnectTimedOut ? 504 : 502));
   }
@@ -242,18 +244,18 @@ export class Exchange implements ClientEvents, UpstreamEvents, EndpointOutcome, 
     return isInTime && this.#triedEndpoints.size < maxAttempts && this.#failedSends < maxFailedSends;
   }
 
-  #pick(): Endpoint | undefined {
+  #pickEndpoint(): Endpoint | undefined {
     return this.#affinity?.pick(this.#triedEndpoints) ?? this.#backend?.balancer.pick("", this.#triedEndpoints);
   }
 
   connected(connection: EndpointConnection): void {
     this.#connecting = undefined;
     if (this.#head === undefined || this.#isFinished) return;
-    if (!this.#isReused && this.#endpoint !== undefined) this.#backend?.balancer.succeeded(this.#endpoint);
+    if (!this.#isReused && this.#endpoint !== undefined) this.#backend?.balancer.recordSuccess(this.#endpoint);
     const responseMs = this.#route?.responseTimeoutMs;
     if (responseMs !== undefined) this.#responseDeadlineMs = this.#dependencies.monotonicMs() + responseMs;
     const call = connection.request(this.#head, this, this.#request.spellings);
-    this.#call = call;
+    this.#upstreamRequest = call;
     this.#isBackendFull = false;
     for (const part of this.#replayBody ?? []) this.#isBackendFull = !call.send(part, 0, part.length);
     // From here on, the backend may act on the request even if it never responds. So a non-idempotent request is resent
@@ -262,25 +264,25 @@ export class Exchange implements ClientEvents, UpstreamEvents, EndpointOutcome, 
       this.#replayBody = undefined;
     this.#restartTimeout();
     if (this.#isRequestComplete) call.finish(undefined);
-    else if (!this.#isBackendFull) this.#client.readBody(true);
+    else if (!this.#isBackendFull) this.#client.setReadingBody(true);
   }
 
   refused(_reason: string): void {
     this.#connecting = undefined;
     this.#markFailed();
-    this.#tryAnother();
+    this.#tryAnotherEndpoint();
   }
 
   #markFailed(): void {
     const endpoint = this.#endpoint;
     if (endpoint === undefined) return;
-    this.#backend?.balancer.failed(endpoint);
+    this.#backend?.balancer.recordFailure(endpoint);
     this.#triedEndpoints ??= new Set();
     this.#triedEndpoints.add(endpoint);
   }
 
   upstreamFailed(_reason: string, mayBeProcessed: boolean): void {
-    this.#call = undefined;
+    this.#upstreamRequest = undefined;
     if (this.#isFinished) return;
     if (this.#status !== 0) {
       this.#abort();
@@ -294,7 +296,7 @@ export class Exchange implements ClientEvents, UpstreamEvents, EndpointOutcome, 
     this.#responseDeadlineMs = unlimited;
     const mayResend = this.#replayBody !== undefined && idempotentMethods.has(this.#request.method);
     if (mayResend && this.#isReused) this.#attempt();
-    else if (mayResend) this.#tryAnother();
+    else if (mayResend) this.#tryAnotherEndpoint();
     else if (!mayBeProcessed && this.#client.decline()) this.#finish();
     else this.#respondLocally(errorPage(502));
   }
@@ -302,7 +304,7 @@ export class Exchange implements ClientEvents, UpstreamEvents, EndpointOutcome, 
   // Timeouts.
 
   get #waitState(): Wait {
-    if (this.#backoff !== undefined) return "backoff";
+    if (this.#backoffTimer !== undefined) return "backoff";
     if (this.#connecting !== undefined) return "connection";
     if (this.#head === undefined) return "decision";
     if (this.#isClientFull) return "clientRead";
@@ -351,7 +353,7 @@ export class Exchange implements ClientEvents, UpstreamEvents, EndpointOutcome, 
       return;
     }
     for (const mirror of this.#mirrors) mirror.data(bytes, from, to);
-    const call = this.#call;
+    const call = this.#upstreamRequest;
     if (this.#replayBody !== undefined) {
       this.#replayBytes += to - from;
       if (this.#replayBytes <= maxReplayBytes || call === undefined) this.#replayBody.push(bytes.subarray(from, to));
@@ -362,7 +364,7 @@ export class Exchange implements ClientEvents, UpstreamEvents, EndpointOutcome, 
       this.#restartTimeout();
     }
     if (call === undefined ? this.#replayBytes <= maxReplayBytes : !this.#isBackendFull) return;
-    this.#client.readBody(false);
+    this.#client.setReadingBody(false);
     this.#client.bufferGrew();
   }
 
@@ -370,15 +372,15 @@ export class Exchange implements ClientEvents, UpstreamEvents, EndpointOutcome, 
     this.#isRequestComplete = true;
     if (this.#isFinished) return;
     for (const mirror of this.#mirrors) mirror.finish();
-    if (this.#call === undefined) return;
+    if (this.#upstreamRequest === undefined) return;
     this.#restartTimeout();
-    this.#call.finish(undefined);
+    this.#upstreamRequest.finish(undefined);
   }
 
   upstreamWritable(): void {
     this.#isBackendFull = false;
     this.#restartTimeout();
-    if (!this.#isRequestComplete) this.#client.readBody(true);
+    if (!this.#isRequestComplete) this.#client.setReadingBody(true);
   }
 
   clientDisconnected(): void {
@@ -395,12 +397,12 @@ export class Exchange implements ClientEvents, UpstreamEvents, EndpointOutcome, 
   }
 
   #cancelUpstream(): void {
-    this.#backoff?.cancel();
-    this.#backoff = undefined;
+    this.#backoffTimer?.cancel();
+    this.#backoffTimer = undefined;
     this.#connecting?.cancel();
     this.#connecting = undefined;
-    this.#call?.cancel();
-    this.#call = undefined;
+    this.#upstreamRequest?.cancel();
+    this.#upstreamRequest = undefined;
   }
 
   // Events from the backend.
@@ -446,7 +448,7 @@ export class Exchange implements ClientEvents, UpstreamEvents, EndpointOutcome, 
     this.#isClientFull = !this.#client.send(bytes, from, to);
     this.#restartTimeout();
     if (!this.#isClientFull) return;
-    this.#call?.readResponse(false);
+    this.#upstreamRequest?.setReadingResponse(false);
     this.#client.bufferGrew();
   }
 
@@ -454,18 +456,18 @@ export class Exchange implements ClientEvents, UpstreamEvents, EndpointOutcome, 
     if (!this.#isClientFull) return;
     this.#isClientFull = false;
     this.#restartTimeout();
-    this.#call?.readResponse(true);
+    this.#upstreamRequest?.setReadingResponse(true);
   }
 
   responseEnded(trailers: Headers | undefined): void {
-    this.#call = undefined;
+    this.#upstreamRequest = undefined;
     if (this.#isFinished) return;
     this.#finish();
     this.#client.finish(trailers);
   }
 
   switchedProtocols(headers: Headers, upgrade: string, wire: Wire, rest: Uint8Array, spellings: Spellings): void {
-    this.#call = undefined;
+    this.#upstreamRequest = undefined;
     this.#status = 101;
     this.#replayBody = undefined;
     this.#requestDeadlineMs = unlimited;
@@ -519,18 +521,18 @@ export class Exchange implements ClientEvents, UpstreamEvents, EndpointOutcome, 
     this.#isFinished = true;
     this.#replayBody = undefined;
     this.#dependencies.deadlines.unwatch(this);
-    if (this.#releases !== undefined) for (const release of this.#releases) release();
+    if (this.#releaseCallbacks !== undefined) for (const release of this.#releaseCallbacks) release();
     if (!this.#isRequestComplete) for (const mirror of this.#mirrors) mirror.stop();
     const { accessLog } = this.#dependencies;
     const nowMs = this.#dependencies.monotonicMs();
     const durationMs = nowMs - this.#startedMs;
     const [status, sentBytes] = [this.#status, this.#sentBytes];
-    if (accessLog.isOn(nowMs))
+    if (accessLog.isEnabled(nowMs))
       accessLog.add(this.#client, this.#request, { status, sentBytes, durationMs, route: this.#liveRoute?.key ?? "-" });
     const metrics = this.#liveRoute?.metrics;
     if (metrics === undefined) return;
     metrics.receivedBytes += this.#receivedBytes;
     metrics.sentBytes += sentBytes;
-    metrics.count(status, durationMs);
+    metrics.record(status, durationMs);
   }
 }

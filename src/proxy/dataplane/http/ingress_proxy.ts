@@ -77,7 +77,7 @@ export class IngressProxy implements HttpServer {
       monotonicMs,
       nowMs: () => clock.now(),
       edge,
-      fraction: () => random.fraction(),
+      randomFraction: () => random.fraction(),
       requestId: createRequestIdGenerator((length) => random.bytes(length)),
       deadlines: new Deadlines(clock),
       access: new AccessControl({
@@ -110,7 +110,7 @@ export class IngressProxy implements HttpServer {
       wires,
       edge,
       dependencies,
-      keyPairFor: (name) => this.#certificates.for(name),
+      keyPairFor: (name) => this.#certificates.forServerName(name),
       ingressTable: (isSecure) => this.#ingressTable(isSecure),
     };
   }

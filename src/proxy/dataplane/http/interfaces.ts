@@ -59,7 +59,7 @@ export interface Client {
    */
   decline(): boolean;
   /** Pauses or resumes reading the request body. Resuming sends 100 Continue if the client is waiting for it. */
-  readBody(shouldRead: boolean): void;
+  setReadingBody(shouldRead: boolean): void;
   /** Sends 101 and hands over the connection, with the bytes that followed the request. */
   switchProtocols(headers: Headers, upgrade: string, spellings: Spellings): Upgraded | undefined;
   /** Reports that the exchange's `bufferedBytes` have grown. The connection is reset if that exceeds a limit. */
@@ -121,7 +121,7 @@ export interface UpstreamRequest {
   send(bytes: Uint8Array, from: number, to: number): boolean;
   finish(trailers: Headers | undefined): void;
   /** Pauses or resumes the response body. */
-  readResponse(shouldRead: boolean): void;
+  setReadingResponse(shouldRead: boolean): void;
   /** Cancels the request. No event follows. */
   cancel(): void;
 }

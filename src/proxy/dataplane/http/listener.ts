@@ -135,7 +135,7 @@ export class Listener implements ClientOwner, LinkOwner {
 
   #listen(address: string, port: number): Promise<WireListening> {
     const { wires, keyPairFor } = this.#options;
-    const tlsHost = (name: string) => ({ pair: keyPairFor(name), clientTrust: this.clientTrusts.for(name) });
+    const tlsHost = (name: string) => ({ pair: keyPairFor(name), clientTrust: this.clientTrusts.forServerName(name) });
     const options = {
       address,
       port,
@@ -159,7 +159,7 @@ export class Listener implements ClientOwner, LinkOwner {
       else wire.reset();
       return;
     }
-    const backend = backendFor(route, link.peer.address, this.#options.dependencies.fraction);
+    const backend = backendFor(route, link.peer.address, this.#options.dependencies.randomFraction);
     if (backend === undefined) {
       wire.reset();
       return;

@@ -11,7 +11,7 @@ export class RouteMetrics implements HttpMetrics {
   /** Non-cumulative counts for each of `durationBounds`, plus one overflow bucket. */
   readonly durations = new Array<number>(durationBounds.length + 1).fill(0);
 
-  count(status: number, durationMs: number): void {
+  record(status: number, durationMs: number): void {
     this.requests++;
     const digit = Math.floor(status / 100);
     this.classes[digit] = (this.classes[digit] ?? 0) + 1;

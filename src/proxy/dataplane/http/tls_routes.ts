@@ -33,10 +33,10 @@ export function findByServerName<T>(table: ReadonlyMap<string, T>, serverName: s
 export function backendFor(
   { backends }: LiveTlsRoute,
   client: string,
-  fraction: () => number,
+  randomFraction: () => number,
 ): LiveBackend | undefined {
   const weight = backends.reduce((sum, { state }) => sum + state.weight, 0);
-  const backend = chooseBackend({ backends, weight, canary: undefined }, [], fraction);
+  const backend = chooseBackend({ backends, totalWeight: weight, canary: undefined }, [], randomFraction);
   const isAdmitted = (backend?.state.filters ?? []).every(
     (filter) => filter.type === "sources" && new CidrSet(filter.allowed).has(client),
   );
@@ -82,7 +82,7 @@ export class TlsStream implements ClientConnection, StreamEvents, TunnelOwner {
     this.#triedEndpoints.add(endpoint);
     const attempt = endpoint.open({
       opened: (wire) => {
-        balancer.succeeded(endpoint);
+        balancer.recordSuccess(endpoint);
         this.#join(wire);
       },
       failed: () => this.#tryNext(endpoint),
@@ -91,7 +91,7 @@ export class TlsStream implements ClientConnection, StreamEvents, TunnelOwner {
   }
 
   #tryNext(endpoint: Endpoint): void {
-    this.#backend.balancer.failed(endpoint);
+    this.#backend.balancer.recordFailure(endpoint);
     this.#connect();
   }
 

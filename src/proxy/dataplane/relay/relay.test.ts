@@ -43,7 +43,7 @@ function setUpRelay(endpointCount: number) {
     },
   };
   const balancer = new Balancer({ nowMs: () => clock.monotonicMs() });
-  balancer.replace(Array.from({ length: endpointCount }, (_, n) => ({ address: "10.42.0.5", port: n })));
+  balancer.setEndpoints(Array.from({ length: endpointCount }, (_, n) => ({ address: "10.42.0.5", port: n })));
   const client = new RecordingStream();
   const state = { finished: 0 };
   const connection = new Relay(client, () => "10.42.0.9", {
@@ -52,7 +52,7 @@ function setUpRelay(endpointCount: number) {
     clock,
     connectTimeoutMs: 2000,
     maxAttempts: 8,
-    finished: () => {
+    onFinished: () => {
       state.finished++;
     },
   });

@@ -13,7 +13,7 @@ export interface RelayOptions {
   /** Bytes that are sent to the endpoint before the client's first byte. */
   readonly preamble?: (() => Uint8Array) | undefined;
   /** Called once, when both streams are closed. */
-  readonly finished: () => void;
+  readonly onFinished: () => void;
 }
 
 /** The limit for client data that is buffered before a backend connects. Beyond it, the client is paused. */
@@ -78,7 +78,7 @@ export class Relay {
 
   #finish(): void {
     if (this.#endpoint !== undefined) this.#options.balancer.connectionClosed(this.#endpoint);
-    this.#options.finished();
+    this.#options.onFinished();
   }
 
   #connect(): void {
@@ -97,7 +97,7 @@ export class Relay {
       opened: (stream) => {
         this.#timer?.cancel();
         this.#attempt = undefined;
-        balancer.succeeded(endpoint);
+        balancer.recordSuccess(endpoint);
         const backend = new Side(this);
         backend.stream = stream;
         backend.peer = this.#client;
@@ -119,7 +119,7 @@ export class Relay {
     this.#timer?.cancel();
     this.#attempt = undefined;
     if (this.#isFinished) return;
-    this.#options.balancer.failed(endpoint);
+    this.#options.balancer.recordFailure(endpoint);
     this.#options.balancer.connectionClosed(endpoint);
     this.#endpoint = undefined;
     this.#failedEndpoints ??= new Set();

@@ -41,7 +41,7 @@ export interface TcpRelays {
 
 function configureBalancer(balancer: Balancer, { endpoints, affinitySeconds, relayOptions }: RelayTargets): number {
   balancer.usesLeastConnections = relayOptions.balance === "leastConnections";
-  return balancer.replace(endpoints, affinitySeconds);
+  return balancer.setEndpoints(endpoints, affinitySeconds);
 }
 
 function balancerFor(clock: Clock, targets: RelayTargets): Balancer {

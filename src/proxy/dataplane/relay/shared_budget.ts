@@ -7,7 +7,7 @@ const threadIndexes = { main: 0, thread: 1 } as const;
  * that the other leaves free.
  */
 export class SharedBudget implements ConnectionBudget {
-  readonly total: number;
+  readonly totalLimit: number;
   /** Shared counters: the open connections of each thread, followed by the refused connections of each thread. */
   readonly counts: Int32Array;
   readonly #threadIndex: number;
@@ -17,13 +17,13 @@ export class SharedBudget implements ConnectionBudget {
     counts: Int32Array = new Int32Array(new SharedArrayBuffer(16)),
     thread: keyof typeof threadIndexes = "main",
   ) {
-    this.total = total;
+    this.totalLimit = total;
     this.counts = counts;
     this.#threadIndex = threadIndexes[thread];
   }
 
   get limit(): number {
-    return this.total - Atomics.load(this.counts, 1 - this.#threadIndex);
+    return this.totalLimit - Atomics.load(this.counts, 1 - this.#threadIndex);
   }
 
   get open(): number {
@@ -43,7 +43,7 @@ export class SharedBudget implements ConnectionBudget {
   }
 
   /** The totals of both threads. */
-  get sums(): { readonly open: number; readonly refused: number } {
+  get totals(): { readonly open: number; readonly refused: number } {
     const sumOfThreads = (at: number) => Atomics.load(this.counts, at) + Atomics.load(this.counts, at + 1);
     return { open: sumOfThreads(0), refused: sumOfThreads(2) };
   }

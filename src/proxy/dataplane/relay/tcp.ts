@@ -74,7 +74,7 @@ export async function listenTcp(options: TcpListenerOptions): Promise<TcpListene
         version &&
         (() =>
           proxyProtocolHeader(version, { address: clientAddress(), port: clientPort() }, options.frontend ?? options)),
-      finished: () => {
+      onFinished: () => {
         budget.open--;
         relays.delete(relay);
       },

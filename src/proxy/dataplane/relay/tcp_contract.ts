@@ -36,7 +36,7 @@ export function tcpContract(name: string, sockets: TcpSockets): void {
     options: { budget?: ConnectionBudget; connectTimeoutMs?: number } = {},
   ): Promise<TcpListener & { balancer: Balancer }> {
     const balancer = new Balancer({ nowMs: () => realClock.monotonicMs() });
-    balancer.replace(endpoints);
+    balancer.setEndpoints(endpoints);
     const listener = await listenTcp({
       sockets,
       clock: realClock,
@@ -245,7 +245,7 @@ export function tcpContract(name: string, sockets: TcpSockets): void {
       const listener = await proxy([old]);
       const openSocket = await client(listener.port);
       expect(await exchange(openSocket, "1")).toBe("old 1");
-      listener.balancer.replace([next]);
+      listener.balancer.setEndpoints([next]);
       for (let n = 0; n < 3; n++) expect(await exchange(await client(listener.port), "2")).toBe("new 2");
       expect(await exchange(openSocket, "3")).toBe("old 3");
     });

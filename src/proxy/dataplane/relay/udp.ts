@@ -97,7 +97,7 @@ export async function listenUdp(options: UdpListenerOptions): Promise<UdpListene
     flows.set(key, flow);
     sweepLater();
     const fail = () => {
-      balancer.failed(endpoint);
+      balancer.recordFailure(endpoint);
       closeFlow(key, flow);
     };
     sockets

@@ -68,7 +68,7 @@ export function udpContract(name: string, sockets: UdpSockets): void {
   ) {
     const clock = options.clock ?? realClock;
     const balancer = new Balancer({ nowMs: () => clock.monotonicMs() });
-    balancer.replace(endpoints);
+    balancer.setEndpoints(endpoints);
     const { maxFlows = 100, budget = { limit: 100, open: 0 } } = options;
     const listener: UdpListener = await listenUdp({ sockets, clock, address, port: 0, balancer, budget, maxFlows });
     cleanUps.push(() => listener.close());
@@ -119,7 +119,7 @@ export function udpContract(name: string, sockets: UdpSockets): void {
       const udpProxy = await proxy([a.endpoint]);
       const sender = await client();
       expect(await sender.request(udpProxy.port, "")).toBe("a");
-      udpProxy.balancer.replace([b.endpoint]);
+      udpProxy.balancer.setEndpoints([b.endpoint]);
       udpProxy.listener.endpointsChanged();
       expect(await sender.request(udpProxy.port, "")).toBe("b");
     });
@@ -165,7 +165,7 @@ export function udpContract(name: string, sockets: UdpSockets): void {
       const udpProxy = await proxy([]);
       const sender = await client();
       sender.send(udpProxy.port, "first");
-      udpProxy.balancer.replace([server.endpoint]);
+      udpProxy.balancer.setEndpoints([server.endpoint]);
       // The first datagram may arrive after the endpoint was added, and then gets a reply too.
       sender.send(udpProxy.port, "second");
       await until(() => sender.replies.some((reply) => String(reply) === "second"));

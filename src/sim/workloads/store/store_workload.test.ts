@@ -252,7 +252,7 @@ describe("an injected bug is caught", () => {
     const slipped = () => false;
     const stale = () =>
       runUntilCaught(historyViolationError, { ...options, reads: "lease" }, { seeds: 80, likelySeed: 13 });
-    expect(await withPatch(TickMonitor.prototype, { slipped }, stale)).toBe("caught");
+    expect(await withPatch(TickMonitor.prototype, { detectDrift: slipped }, stale)).toBe("caught");
   });
 
   test("followers ignore the leader's lease after its connection closes", async () => {

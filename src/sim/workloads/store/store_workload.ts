@@ -103,7 +103,7 @@ class StoreWorkload {
         reads: options.reads ?? "quorum",
         requestTimeoutMs: 5000,
         snapshotBytes: 20_000,
-        compareStatesMs: 1000,
+        corruptionCheckIntervalMs: 1000,
       },
     });
     this.#faults = new StoreFaults(sim, this.#cluster, {

@@ -26,7 +26,7 @@ interface UnaryCall<Input, Response> {
 
 export interface CallOptions {
   /** A description of the operation for error messages, such as "read the keys". */
-  readonly what: string;
+  readonly operation: string;
   /** Whether the request is read-only or idempotent. */
   readonly repeatable: boolean;
   readonly timeoutMs?: number;
@@ -99,7 +99,7 @@ export class EtcdClient {
   async withRetries<T>(options: CallOptions, work: (remainingMs: number) => Promise<T>): Promise<T> {
     const { clock, random, requestTimeoutMs, hasSeveralEndpoints } = this.#options;
     const attemptTimeoutMs = hasSeveralEndpoints && options.repeatable ? maxAttemptMs : Number.POSITIVE_INFINITY;
-    const { what, repeatable, timeoutMs = requestTimeoutMs, isPermanent = () => false } = options;
+    const { operation, repeatable, timeoutMs = requestTimeoutMs, isPermanent = () => false } = options;
     const deadlineMs = clock.monotonicMs() + timeoutMs;
     let remainingMs = timeoutMs;
     let failure: StoreError | undefined;
@@ -111,7 +111,7 @@ export class EtcdClient {
         return result;
       } catch (cause) {
         this.checkOpen();
-        const { error, again, isTimeout, isUnreachable } = failureOf(cause, what);
+        const { error, retry, isTimeout, isUnreachable } = failureOf(cause, operation);
         if (isTimeout || isUnreachable) this.switchMember();
         // Keep an earlier error, because it is more informative than a timeout.
         if (failure === undefined || !isTimeout) failure = error;
@@ -120,7 +120,7 @@ export class EtcdClient {
         const jitteredMs = waitMs * (0.5 + random.fraction());
         remainingMs = Math.floor(deadlineMs - clock.monotonicMs() - jitteredMs);
         const shouldGiveUp = remainingMs <= 0 || isPermanent(error);
-        if (again === "never" || (again === "reads" && !repeatable) || shouldGiveUp) throw failure;
+        if (retry === "never" || (retry === "reads" && !repeatable) || shouldGiveUp) throw failure;
         await sleep(clock, jitteredMs, this.#shutdown.signal);
       }
     }

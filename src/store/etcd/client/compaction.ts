@@ -9,7 +9,7 @@ export interface EtcdCompactionOptions {
   readonly log: Log;
   readonly intervalMs: number;
   /** Whether this server is the leader. */
-  readonly leads: () => boolean;
+  readonly isLeader: () => boolean;
 }
 
 /**
@@ -28,7 +28,7 @@ export class EtcdCompaction {
   readonly #options: EtcdCompactionOptions;
   #timer: Timer | undefined;
   /** The round count and etcd's revision at the previous round. Undefined if this leader has not read them yet. */
-  #last: { readonly rounds: number; readonly revision: number } | undefined;
+  #lastRound: { readonly rounds: number; readonly revision: number } | undefined;
 
   constructor(options: EtcdCompactionOptions) {
     this.#options = options;
@@ -42,7 +42,7 @@ export class EtcdCompaction {
 
   #schedule(): void {
     this.#timer = this.#options.clock.schedule(this.#options.intervalMs, () => {
-      this.round().then(
+      this.runRound().then(
         () => {
           if (this.#timer !== undefined) this.#schedule();
         },
@@ -55,18 +55,18 @@ export class EtcdCompaction {
   }
 
   /** Runs one round. Normally called by the timer; public for tests. */
-  async round(): Promise<void> {
-    const { store, leads, log } = this.#options;
-    if (!leads()) {
-      this.#last = undefined;
+  async runRound(): Promise<void> {
+    const { store, isLeader, log } = this.#options;
+    if (!isLeader()) {
+      this.#lastRound = undefined;
       return;
     }
-    const last = this.#last;
+    const last = this.#lastRound;
     const current = await this.#readState();
     // If this is the leader's first round, or another server has compacted meanwhile, record the state without
     // compacting.
     if (last === undefined || current.rounds !== last.rounds) {
-      this.#last = current;
+      this.#lastRound = current;
       return;
     }
     if (current.revision === last.revision) return;
@@ -75,9 +75,9 @@ export class EtcdCompaction {
       success: [{ type: "put", key, value: keyOf(String(last.revision)) }],
       failure: [],
     });
-    this.#last = undefined;
+    this.#lastRound = undefined;
     if (!roundUpdate.succeeded) return;
-    this.#last = { rounds: last.rounds + 1, revision: roundUpdate.revision };
+    this.#lastRound = { rounds: last.rounds + 1, revision: roundUpdate.revision };
     try {
       await store.compact(last.revision);
       log.debug("etcd was compacted", { revision: last.revision });

@@ -70,10 +70,10 @@ export class Election {
         const { id } = await store.leaseGrant(ttlSeconds);
         const lease = new HeldLease(this.#options, id, requestedAtMs, signal);
         try {
-          while (!lease.lost.aborted) await this.#campaign(id, lease.lost);
+          while (!lease.lostSignal.aborted) await this.#campaign(id, lease.lostSignal);
         } finally {
           this.#setTerm(undefined);
-          lease.drop();
+          lease.stopRenewing();
           await store.leaseRevoke(id).catch(() => undefined);
         }
       } catch (error) {
@@ -84,8 +84,8 @@ export class Election {
     }
   }
 
-  /** Tries to create the election key, then waits until leadership changes or `lost` is aborted. */
-  async #campaign(lease: bigint, lost: AbortSignal): Promise<void> {
+  /** Tries to create the election key, then waits until leadership changes or `lostSignal` is aborted. */
+  async #campaign(lease: bigint, lostSignal: AbortSignal): Promise<void> {
     const { store, name } = this.#options;
     const response = await store.txn({
       compare: [{ key: electionKey, target: "create", result: "=", operand: 0 }],
@@ -98,25 +98,25 @@ export class Election {
       : result?.type === "range"
         ? result.kvs[0]
         : undefined;
-    if (holder === undefined || lost.aborted) return;
+    if (holder === undefined || lostSignal.aborted) return;
     this.lastTerm = Math.max(holder.createRevision, this.lastTerm);
     // Compare leases, because an earlier attempt whose response was lost may have created the key.
     if (holder.lease === lease) this.#setTerm(holder.createRevision);
-    await this.#waitForChange(response.revision + 1, lost);
+    await this.#waitForChange(response.revision + 1, lostSignal);
     this.#setTerm(undefined);
   }
 
-  /** Resolves when the key changes at or after `startRevision`, or `lost` is aborted. */
-  #waitForChange(startRevision: number, lost: AbortSignal): Promise<void> {
+  /** Resolves when the key changes at or after `startRevision`, or `lostSignal` is aborted. */
+  #waitForChange(startRevision: number, lostSignal: AbortSignal): Promise<void> {
     return new Promise((resolve) => {
       const done = () => {
         watch.cancel();
-        lost.removeEventListener("abort", done);
+        lostSignal.removeEventListener("abort", done);
         resolve();
       };
       const watch = this.#options.store.watch({ key: electionKey, startRevision }, { events: done, ended: done });
-      lost.addEventListener("abort", done);
-      if (lost.aborted) done();
+      lostSignal.addEventListener("abort", done);
+      if (lostSignal.aborted) done();
     });
   }
 }
@@ -138,9 +138,9 @@ export function staleTermError(term: number): StoreError {
   );
 }
 
-/** Keeps a lease alive. `lost` is aborted when the lease may be about to expire, or when `signal` is aborted. */
+/** Keeps a lease alive. `lostSignal` is aborted when the lease may be about to expire, or when `signal` is aborted. */
 class HeldLease {
-  readonly lost: AbortSignal;
+  readonly lostSignal: AbortSignal;
   readonly #options: ElectionOptions;
   readonly #id: bigint;
   readonly #shutdown = new AbortController();
@@ -149,12 +149,12 @@ class HeldLease {
   constructor(options: ElectionOptions, id: bigint, requestedAtMs: number, signal: AbortSignal) {
     this.#options = options;
     this.#id = id;
-    this.lost = AbortSignal.any([this.#shutdown.signal, signal]);
+    this.lostSignal = AbortSignal.any([this.#shutdown.signal, signal]);
     this.#extendDeadline(requestedAtMs);
     void this.#renewLoop();
   }
 
-  drop(): void {
+  stopRenewing(): void {
     this.#deadline?.cancel();
     this.#shutdown.abort();
   }
@@ -167,25 +167,25 @@ class HeldLease {
     const { clock, ttlSeconds } = this.#options;
     this.#deadline?.cancel();
     const expiresAtMs = requestedAtMs + ttlSeconds * 1000 - marginMs;
-    this.#deadline = clock.schedule(Math.max(0, expiresAtMs - clock.monotonicMs()), () => this.drop());
+    this.#deadline = clock.schedule(Math.max(0, expiresAtMs - clock.monotonicMs()), () => this.stopRenewing());
   }
 
   async #renewLoop(): Promise<void> {
     const { store, clock, ttlSeconds, log } = this.#options;
-    while (!this.lost.aborted) {
-      await sleep(clock, (ttlSeconds * 1000) / 3, this.lost);
-      if (this.lost.aborted) return;
+    while (!this.lostSignal.aborted) {
+      await sleep(clock, (ttlSeconds * 1000) / 3, this.lostSignal);
+      if (this.lostSignal.aborted) return;
       const requestedAtMs = clock.monotonicMs();
       try {
         await store.leaseKeepAlive(this.#id);
-        if (!this.lost.aborted) this.#extendDeadline(requestedAtMs);
+        if (!this.lostSignal.aborted) this.#extendDeadline(requestedAtMs);
       } catch (error) {
         if (error instanceof StoreError && error.code === "LeaseNotFound") {
-          this.drop();
+          this.stopRenewing();
           return;
         }
         log.debug("cannot renew the leader's lease; retrying", { error: describeError(error) });
-        await sleep(clock, retryMs / 2, this.lost);
+        await sleep(clock, retryMs / 2, this.lostSignal);
       }
     }
   }

@@ -10,8 +10,8 @@ test("does not retry a write if Wherry's etcd server reports an unknown outcome"
   for (const hasLeader of [true, false]) {
     // The store's error for a proposal that was in flight when the leader was lost.
     const { code, message } = toEtcdError(new StoreError("Unavailable", "the leader was lost"), () => hasLeader);
-    const { error, again } = failureOf(serverError(code, message), "execute a transaction");
-    expect([error.code, again]).toEqual(["Unavailable", "reads"]);
+    const { error, retry } = failureOf(serverError(code, message), "execute a transaction");
+    expect([error.code, retry]).toEqual(["Unavailable", "reads"]);
   }
 });
 
@@ -21,5 +21,5 @@ test("a request is retried if etcd rejected it before proposing it, or if it was
     serverError(grpcCodes.resourceExhausted, "etcdserver: too many requests"),
     new GrpcCallError(grpcCodes.unavailable, "Cannot connect", { sent: false }),
   ])
-    expect(failureOf(error, "put a key").again).toBe("always");
+    expect(failureOf(error, "put a key").retry).toBe("always");
 });

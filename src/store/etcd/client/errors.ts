@@ -10,7 +10,7 @@ export interface CallFailure {
    * - "reads": the outcome is unknown, so only repeatable requests may be retried.
    * - "never": the result would be the same.
    */
-  readonly again: "always" | "reads" | "never";
+  readonly retry: "always" | "reads" | "never";
   /** The call timed out. */
   readonly isTimeout: boolean;
   /** The member has lost quorum or is shutting down. */
@@ -55,15 +55,15 @@ export function failureOf(error: unknown, operation: string): CallFailure {
   if (!(error instanceof GrpcError))
     return {
       error: new StoreError("Unavailable", `Cannot ${operation}`, { cause: error }),
-      again: "never",
+      retry: "never",
       isTimeout: false,
       isUnreachable: false,
     };
   const { code, message } = error;
-  const fail = (storeCode: StoreErrorCode, retry: CallFailure["again"]): CallFailure => ({
+  const fail = (storeCode: StoreErrorCode, retry: CallFailure["retry"]): CallFailure => ({
     // Skip one level of the cause chain, because the message already includes that error's text.
     error: new StoreError(storeCode, `Cannot ${operation}: ${message}`, { cause: error.cause }),
-    again: retry,
+    retry,
     isTimeout: code === grpcCodes.deadlineExceeded,
     isUnreachable: isUnavailable(error),
   });

@@ -274,7 +274,7 @@ describe.skipIf(Bun.which("etcd") === null)("The store on an etcd (needs etcd)",
         clock: realClock,
         log: silentLog,
         intervalMs: 3_600_000,
-        leads: () => isLeader,
+        isLeader: () => isLeader,
       });
     const [firstCompactor, secondCompactor] = [createCompactor(store), createCompactor(other)];
     cleanups.push(async () => {
@@ -283,23 +283,23 @@ describe.skipIf(Bun.which("etcd") === null)("The store on an etcd (needs etcd)",
     });
     const readAt = (revision: number) => codeOf(store.range({ ...allKeys, revision }));
     for (let at = 0; at < 5; at++) await store.txn(txnOf(put("k1", `${at}`)));
-    await firstCompactor.round();
-    await secondCompactor.round();
+    await firstCompactor.runRound();
+    await secondCompactor.runRound();
     expect(await readAt(2)).toBe("done");
     // With no writes since the last round, this round writes nothing.
-    await firstCompactor.round();
+    await firstCompactor.runRound();
     expect((await store.range(allKeys)).revision).toBe(6);
     await store.txn(txnOf(put("k1", "5")));
-    await firstCompactor.round();
+    await firstCompactor.runRound();
     expect([await readAt(5), await readAt(6)]).toEqual(["Compacted", "done"]);
     // The other server sees that this round is already done.
     const { revision } = await store.range(allKeys);
-    await secondCompactor.round();
+    await secondCompactor.runRound();
     expect((await store.range(allKeys)).revision).toBe(revision);
     isLeader = false;
     await store.txn(txnOf(put("k1", "6")));
-    await firstCompactor.round();
-    await firstCompactor.round();
+    await firstCompactor.runRound();
+    await firstCompactor.runRound();
     expect(await readAt(6)).toBe("done");
   });
 
@@ -410,7 +410,7 @@ test.skipIf(Bun.which("etcd") === null)(
   async () => {
     const etcd = await RealEtcd.start({ flags: ["--quota-backend-bytes", "1000000"] });
     cleanups.push(() => etcd.dispose());
-    const store = await open(etcd.url, { statusEveryMs: 50 });
+    const store = await open(etcd.url, { statusIntervalMs: 50 });
     let code = "done";
     // etcd checks its size only periodically.
     while (code === "done") code = await codeOf(store.txn(txnOf(put("k1", new Uint8Array(200_000)))));

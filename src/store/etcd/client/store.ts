@@ -42,7 +42,7 @@ export interface EtcdStoreOptions {
    */
   readonly compaction?: { readonly everyMs: number } | "off";
   /** How often etcd's status is polled. Default 15 s. */
-  readonly statusEveryMs?: number;
+  readonly statusIntervalMs?: number;
   /** Overrides how the gRPC channel is opened. For tests. */
   readonly openChannel?: (options: OpenChannelOptions) => GrpcChannel;
 }
@@ -104,7 +104,7 @@ class EtcdStore implements Store {
       log,
       requestTimeoutMs,
       hasSeveralEndpoints: endpoints.length > 1,
-      onSwitchMember: () => this.#watches.renew(),
+      onSwitchMember: () => this.#watches.reopenStream(),
     });
     const client = this.#client;
     this.#watches = new EtcdWatches({
@@ -114,9 +114,9 @@ class EtcdStore implements Store {
       log,
       onHeader: (header) => client.recordHeader(header),
       switchMember: () => client.switchMember(),
-      fence: async () => {
+      writeFence: async () => {
         const put = { key: keyOf(internalKeys.fence) };
-        const { header } = await client.call(methods.put, put, { what: "write the fence key", repeatable: true });
+        const { header } = await client.call(methods.put, put, { operation: "write the fence key", repeatable: true });
         return header?.revision ?? 0;
       },
     });
@@ -130,7 +130,7 @@ class EtcdStore implements Store {
     // Retrying does not fix an untrusted certificate.
     const isPermanent = ({ message }: StoreError) => /certificate|unknown ca/i.test(message);
     const callOptions = {
-      what: `use the etcd at ${endpointList}`,
+      operation: `use the etcd at ${endpointList}`,
       repeatable: true,
       timeoutMs: startTimeoutMs,
       isPermanent,
@@ -157,14 +157,14 @@ class EtcdStore implements Store {
       clock,
       log,
       intervalMs: compaction?.everyMs ?? 300_000,
-      leads: () => this.#election.term !== undefined,
+      isLeader: () => this.#election.term !== undefined,
     });
   }
 
   // Keys
 
   async range(request: RangeRequest): Promise<RangeResponse> {
-    const options = { what: "read the keys", repeatable: true };
+    const options = { operation: "read the keys", repeatable: true };
     return rangeResult(await this.#client.call(methods.range, rangeMessage(request), options));
   }
 
@@ -174,7 +174,7 @@ class EtcdStore implements Store {
     // and etcd reports revision 0, so term 0 would wrongly pass.
     if (term !== undefined && term <= 0) throw staleTermError(term);
     const message = txnMessage(term === undefined ? request : guardedByTerm(request, term));
-    const options = { what: "execute a transaction", repeatable: isReadOnly(request) };
+    const options = { operation: "execute a transaction", repeatable: isReadOnly(request) };
     let response: TxnResponse;
     try {
       const reply = await this.#client.call(methods.txn, message, options);
@@ -200,7 +200,7 @@ class EtcdStore implements Store {
   async compact(revision: number): Promise<void> {
     if (!Number.isSafeInteger(revision) || revision < 1)
       throw new StoreError("InvalidArgument", `Cannot compact to ${revision}: not a valid revision`);
-    await this.#client.call(methods.compact, { revision }, { what: `compact to ${revision}`, repeatable: false });
+    await this.#client.call(methods.compact, { revision }, { operation: `compact to ${revision}`, repeatable: false });
     this.#compactRevision = Math.max(this.#compactRevision, revision);
   }
 
@@ -211,19 +211,19 @@ class EtcdStore implements Store {
       throw new StoreError("InvalidArgument", `Invalid lease TTL ${ttlSeconds} s: must be from 1 to 9000000000`);
     if (id < 0n || id > 0x7fff_ffff_ffff_ffffn)
       throw new StoreError("InvalidArgument", `Invalid lease ID ${id}: must be a positive 63-bit integer`);
-    const options = { what: "grant a lease", repeatable: false };
+    const options = { operation: "grant a lease", repeatable: false };
     const reply = await this.#client.call(methods.leaseGrant, { ttl: ttlSeconds, id }, options);
     return { id: reply.id, ttlSeconds: reply.ttl };
   }
 
   async leaseRevoke(id: bigint): Promise<void> {
-    await this.#client.call(methods.leaseRevoke, { id }, { what: `revoke lease ${id}`, repeatable: false });
+    await this.#client.call(methods.leaseRevoke, { id }, { operation: `revoke lease ${id}`, repeatable: false });
   }
 
   async leaseKeepAlive(id: bigint): Promise<{ readonly ttlSeconds: number }> {
     const operation = `keep lease ${id} alive`;
     const request = methods.leaseKeepAlive.request.encode({ id });
-    const reply = await this.#client.withRetries({ what: operation, repeatable: true }, (remainingMs) =>
+    const reply = await this.#client.withRetries({ operation, repeatable: true }, (remainingMs) =>
       firstResponse(this.#channel, this.#options.clock, methods.leaseKeepAlive.path, request, remainingMs),
     );
     const { header, ttl } = methods.leaseKeepAlive.response.decode(reply);
@@ -236,11 +236,7 @@ class EtcdStore implements Store {
     id: bigint,
   ): Promise<{ readonly grantedSeconds: number; readonly remainingSeconds: number; readonly keys: Uint8Array[] }> {
     const operation = `look up lease ${id}`;
-    const reply = await this.#client.call(
-      methods.leaseTimeToLive,
-      { id, keys: true },
-      { what: operation, repeatable: true },
-    );
+    const reply = await this.#client.call(methods.leaseTimeToLive, { id, keys: true }, { operation, repeatable: true });
     if (reply.ttl < 0) throw leaseNotFoundError(operation);
     return { grantedSeconds: reply.grantedTtl, remainingSeconds: reply.ttl, keys: [...reply.keys] };
   }
@@ -248,7 +244,7 @@ class EtcdStore implements Store {
   async leaseList(): Promise<bigint[]> {
     // etcd lists leases from the member's local state, so do a linearizable read first to make the member catch up.
     await this.range({ key: keyOf(internalKeys.election), countOnly: true });
-    const reply = await this.#client.call(methods.leaseLeases, {}, { what: "list the leases", repeatable: true });
+    const reply = await this.#client.call(methods.leaseLeases, {}, { operation: "list the leases", repeatable: true });
     return reply.leases.map(({ id }) => id).sort((a, b) => (a < b ? -1 : 1));
   }
 
@@ -259,7 +255,7 @@ class EtcdStore implements Store {
   // Status
 
   /**
-   * Returns the status of the connected etcd member. All fields except the revision can be up to `statusEveryMs` old.
+   * Returns the status of the connected etcd member. All fields except the revision can be up to `statusIntervalMs` old.
    * `term` and `isLeader` describe the election among Wherry servers (election.ts), not etcd's Raft state.
    */
   status(): StoreStatus {
@@ -279,7 +275,7 @@ class EtcdStore implements Store {
   }
 
   async #pollStatus(): Promise<void> {
-    const options = { what: "get etcd's status", repeatable: true };
+    const options = { operation: "get etcd's status", repeatable: true };
     const status = await this.#client.call(methods.status, {}, options);
     const { alarms } = await this.#client.call(methods.alarm, { action: "GET" }, options);
     const previousAlarm = this.#lastStatus.alarm;
@@ -303,7 +299,7 @@ class EtcdStore implements Store {
     else log.info("etcd's alarm was cleared", { alarm: previousAlarm });
   }
 
-  #scheduleStatusPoll(delayMs = this.#options.statusEveryMs ?? 15_000): void {
+  #scheduleStatusPoll(delayMs = this.#options.statusIntervalMs ?? 15_000): void {
     this.#statusTimer?.cancel();
     this.#statusTimer = this.#options.clock.schedule(delayMs, () => {
       this.#pollStatus()

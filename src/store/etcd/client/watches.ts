@@ -23,18 +23,18 @@ export interface WatchesOptions {
   /**
    * Writes the fence key, a marker used to report watch progress (see `EtcdWatches`), and returns the write's revision.
    */
-  readonly fence: () => Promise<number>;
+  readonly writeFence: () => Promise<number>;
 }
 
 interface Watcher {
   readonly request: WatchRequest;
   readonly listener: WatchListener;
   /** The next revision to deliver. All earlier events in the range have been delivered. */
-  next: number;
+  nextRevision: number;
   /** The watch ID on the server. Each create request uses a new one. */
   id: number;
   /** Whether the range on the server is widened to include the fence key. */
-  isWide: boolean;
+  includesFenceKey: boolean;
   /** Whether a create request has been sent for this watch before. */
   wasRequested: boolean;
   /** Whether the server has confirmed the current ID. */
@@ -43,8 +43,8 @@ interface Watcher {
   bufferedEvents: WatchEvent[];
   /** Whether progress was requested and the fence key has not been written yet. */
   wantsProgress: boolean;
-  /** The revision of the fence write. Progress is reported once `next` exceeds it. */
-  progressAt: number;
+  /** The revision of the fence write. Progress is reported once `nextRevision` exceeds it. */
+  fenceRevision: number;
   isEnded: boolean;
 }
 
@@ -85,14 +85,14 @@ export class EtcdWatches {
     const watcher: Watcher = {
       request: copy,
       listener,
-      next: request.startRevision,
+      nextRevision: request.startRevision,
       id: 0,
-      isWide: false,
+      includesFenceKey: false,
       wasRequested: false,
       isCreated: false,
       bufferedEvents: [],
       wantsProgress: false,
-      progressAt: Number.POSITIVE_INFINITY,
+      fenceRevision: Number.POSITIVE_INFINITY,
       isEnded: this.#isClosed,
     };
     if (this.#isClosed) {
@@ -117,7 +117,7 @@ export class EtcdWatches {
   }
 
   /** Moves all watches to a new stream, which may go to another member. */
-  renew(): void {
+  reopenStream(): void {
     this.#stream?.cancel();
   }
 
@@ -174,8 +174,8 @@ export class EtcdWatches {
     const { key, end, filter, previous } = watcher.request;
     // etcd rejects a watch on an empty range.
     if (isEmptyRange(watcher.request)) return;
-    const range = watcher.isWide ? widenedRange(watcher.request) : { key, rangeEnd: end };
-    const filters = watcher.isWide
+    const range = watcher.includesFenceKey ? widenedRange(watcher.request) : { key, rangeEnd: end };
+    const filters = watcher.includesFenceKey
       ? []
       : [...(filter?.noPut ? (["NOPUT"] as const) : []), ...(filter?.noDelete ? (["NODELETE"] as const) : [])];
     // If etcd was compacted to exactly the start revision, it may silently drop that revision's deletions (#18089).
@@ -188,7 +188,7 @@ export class EtcdWatches {
     this.#byId.set(watcher.id, watcher);
     const createRequest: Encodable<typeof watchCreateRequest> = {
       ...range,
-      startRevision: startsEarly ? Math.max(1, watcher.next - 1) : watcher.next,
+      startRevision: startsEarly ? Math.max(1, watcher.nextRevision - 1) : watcher.nextRevision,
       filters,
       prevKv: previous,
       watchId: watcher.id,
@@ -245,7 +245,7 @@ export class EtcdWatches {
     this.#byId.delete(watcher.id);
     const { compactRevision, cancelReason } = response;
     if (compactRevision > 0) {
-      const message = `Cannot watch from revision ${watcher.next}: etcd is compacted to ${compactRevision}`;
+      const message = `Cannot watch from revision ${watcher.nextRevision}: etcd is compacted to ${compactRevision}`;
       this.#end(watcher, new StoreError("Compacted", message, { compactRevision }));
     } else if (/permission denied|invalid auth/i.test(cancelReason))
       this.#end(watcher, new StoreError("InvalidArgument", `etcd rejected the watch: ${cancelReason}`));
@@ -261,7 +261,7 @@ export class EtcdWatches {
     watcher.bufferedEvents = [];
     for (const received of response.events) {
       const event = watchEvent(received);
-      if (event !== undefined && event.kv.modRevision >= watcher.next) pendingEvents.push(event);
+      if (event !== undefined && event.kv.modRevision >= watcher.nextRevision) pendingEvents.push(event);
     }
     let at = 0;
     while (at < pendingEvents.length) {
@@ -291,7 +291,9 @@ export class EtcdWatches {
   /** Delivers one revision's events to the listener. Returns false if the watch has ended. */
   #deliver(watcher: Watcher, revision: number, revisionEvents: readonly WatchEvent[], response: Response): boolean {
     const { request, listener } = watcher;
-    const events = watcher.isWide ? revisionEvents.filter((event) => isWanted(request, event)) : revisionEvents;
+    const events = watcher.includesFenceKey
+      ? revisionEvents.filter((event) => isWanted(request, event))
+      : revisionEvents;
     if (request.previous && events.some((event) => lacksPrevious(event, revisionEvents))) {
       // Compaction has overtaken this watch: etcd sent the change, but no longer has the previous value.
       const compactRevision = response.header?.revision ?? revision;
@@ -299,20 +301,20 @@ export class EtcdWatches {
       this.#end(watcher, new StoreError("Compacted", message, { compactRevision }));
       return false;
     }
-    watcher.next = revision + 1;
+    watcher.nextRevision = revision + 1;
     if (events.length > 0) listener.events(revision, events);
     this.#advance(watcher, revision + 1);
     return !watcher.isEnded;
   }
 
   #advance(watcher: Watcher, next: number): void {
-    if (next > watcher.next) watcher.next = next;
-    if (watcher.isEnded || watcher.next <= watcher.progressAt) return;
-    watcher.progressAt = Number.POSITIVE_INFINITY;
-    watcher.listener.progress?.(watcher.next - 1);
-    if (watcher.isEnded || !watcher.isWide || watcher.wantsProgress) return;
+    if (next > watcher.nextRevision) watcher.nextRevision = next;
+    if (watcher.isEnded || watcher.nextRevision <= watcher.fenceRevision) return;
+    watcher.fenceRevision = Number.POSITIVE_INFINITY;
+    watcher.listener.progress?.(watcher.nextRevision - 1);
+    if (watcher.isEnded || !watcher.includesFenceKey || watcher.wantsProgress) return;
     this.#cancelOnServer(watcher);
-    watcher.isWide = false;
+    watcher.includesFenceKey = false;
     this.#create(watcher);
   }
 
@@ -329,8 +331,8 @@ export class EtcdWatches {
     const requestingWatchers = [...this.#watchers].filter(({ wantsProgress }) => wantsProgress);
     if (requestingWatchers.length === 0) return;
     this.#isFencing = true;
-    const { fence, clock, log } = this.#options;
-    fence().then(
+    const { writeFence, clock, log } = this.#options;
+    writeFence().then(
       (revision) => {
         this.#isFencing = false;
         for (const watcher of requestingWatchers) this.#onFenceWritten(watcher, revision);
@@ -349,13 +351,17 @@ export class EtcdWatches {
   #onFenceWritten(watcher: Watcher, revision: number): void {
     if (watcher.isEnded) return;
     watcher.wantsProgress = false;
-    watcher.progressAt = Math.min(watcher.progressAt, revision);
-    if (watcher.next <= watcher.progressAt && !watcher.isWide && !contains(watcher.request, fenceKey)) {
+    watcher.fenceRevision = Math.min(watcher.fenceRevision, revision);
+    if (
+      watcher.nextRevision <= watcher.fenceRevision &&
+      !watcher.includesFenceKey &&
+      !contains(watcher.request, fenceKey)
+    ) {
       this.#cancelOnServer(watcher);
-      watcher.isWide = true;
+      watcher.includesFenceKey = true;
       if (isEmptyRange(watcher.request)) this.#advance(watcher, revision + 1);
       else this.#create(watcher);
-    } else this.#advance(watcher, watcher.next);
+    } else this.#advance(watcher, watcher.nextRevision);
   }
 }
 

@@ -27,23 +27,23 @@ export function toJson(message: Message, value: unknown): JsonObject {
   return members;
 }
 
-function fieldToJson({ of, repeated, inOneof }: Field, value: unknown): unknown {
+function fieldToJson({ valueType, repeated, inOneof }: Field, value: unknown): unknown {
   if (value === undefined) return undefined;
   if (repeated)
-    return Array.isArray(value) && value.length > 0 ? value.map((item) => valueToJson(of, item)) : undefined;
-  return inOneof || !isDefault(of, value) ? valueToJson(of, value) : undefined;
+    return Array.isArray(value) && value.length > 0 ? value.map((item) => valueToJson(valueType, item)) : undefined;
+  return inOneof || !isDefault(valueType, value) ? valueToJson(valueType, value) : undefined;
 }
 
-function isDefault(of: FieldType, value: unknown): boolean {
-  if (of.type === "enum") return value === of.names[0];
+function isDefault(valueType: FieldType, value: unknown): boolean {
+  if (valueType.type === "enum") return value === valueType.names[0];
   if (value instanceof Uint8Array) return value.length === 0;
   return value === 0 || value === 0n || value === false || value === "";
 }
 
-function valueToJson(of: FieldType, value: unknown): unknown {
-  if (of.type === "message") return toJson(of.message(), value);
+function valueToJson(valueType: FieldType, value: unknown): unknown {
+  if (valueType.type === "message") return toJson(valueType.message(), value);
   if (value instanceof Uint8Array) return Buffer.from(value.buffer, value.byteOffset, value.length).toString("base64");
-  return of.type === "int64" || of.type === "uint64" ? String(value) : value;
+  return valueType.type === "int64" || valueType.type === "uint64" ? String(value) : value;
 }
 
 /**
@@ -81,16 +81,16 @@ function fieldsByName(message: Message) {
   return byName;
 }
 
-function fieldFromJson({ of, repeated }: Field, json: unknown, path: string): unknown {
-  if (!repeated) return valueFromJson(of, json, path);
+function fieldFromJson({ valueType, repeated }: Field, json: unknown, path: string): unknown {
+  if (!repeated) return valueFromJson(valueType, json, path);
   if (!Array.isArray(json)) throw new MalformedJson(`${path} must be a list`);
-  return json.map((item: unknown, at) => valueFromJson(of, item, `${path}[${at}]`));
+  return json.map((item: unknown, at) => valueFromJson(valueType, item, `${path}[${at}]`));
 }
 
-function valueFromJson(of: FieldType, json: unknown, path: string): unknown {
-  switch (of.type) {
+function valueFromJson(valueType: FieldType, json: unknown, path: string): unknown {
+  switch (valueType.type) {
     case "message":
-      return fromJson(of.message(), json, path);
+      return fromJson(valueType.message(), json, path);
     case "bytes":
       return bytesFromJson(json, path);
     case "string":
@@ -100,17 +100,17 @@ function valueFromJson(of: FieldType, json: unknown, path: string): unknown {
       if (typeof json === "boolean") return json;
       throw new MalformedJson(`${path} must be true or false`);
     case "enum": {
-      const name = typeof json === "number" ? of.names[json] : json;
-      if (typeof name === "string" && of.names.includes(name)) return name;
-      throw new MalformedJson(`${path} must be one of ${of.names.join(", ")}, or its number`);
+      const name = typeof json === "number" ? valueType.names[json] : json;
+      if (typeof name === "string" && valueType.names.includes(name)) return name;
+      throw new MalformedJson(`${path} must be one of ${valueType.names.join(", ")}, or its number`);
     }
     case "uint32":
       return Number(integerFromJson(json, path, 0n, 0xffff_ffffn));
     case "int64":
     case "uint64": {
-      const unsigned = of.type === "uint64";
+      const unsigned = valueType.type === "uint64";
       const value = integerFromJson(json, path, unsigned ? 0n : -(2n ** 63n), 2n ** (unsigned ? 64n : 63n) - 1n);
-      if (of.big) return value;
+      if (valueType.big) return value;
       // Clamping is safe, because real revisions and counts never get this large.
       const limit = BigInt(Number.MAX_SAFE_INTEGER);
       return Number(value > limit ? limit : value < -limit ? -limit : value);

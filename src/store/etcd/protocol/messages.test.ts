@@ -26,12 +26,14 @@ const referenceRoot = new protobuf.Root();
   for (const { name, fields } of tables) {
     const type = new protobuf.Type(name);
     for (const [member, field] of Object.entries(fields)) {
-      if (field.of.type === "enum" && !enums.has(field.of.name)) {
-        enums.add(field.of.name);
-        referenceRoot.add(new protobuf.Enum(field.of.name, Object.fromEntries(field.of.names.map((n, at) => [n, at]))));
+      if (field.valueType.type === "enum" && !enums.has(field.valueType.name)) {
+        enums.add(field.valueType.name);
+        referenceRoot.add(
+          new protobuf.Enum(field.valueType.name, Object.fromEntries(field.valueType.names.map((n, at) => [n, at]))),
+        );
       }
       const rule = field.repeated ? "repeated" : undefined;
-      const referenceField = new protobuf.Field(member, field.number, scalarName(field.of), rule);
+      const referenceField = new protobuf.Field(member, field.number, scalarName(field.valueType), rule);
       type.add(referenceField);
       if (field.inOneof) type.add(new protobuf.OneOf(`_${member}`, [member]));
     }
@@ -42,7 +44,7 @@ const referenceRoot = new protobuf.Root();
 /** Generates messages with random fields, nested up to two levels deep. */
 function arbitraryOf(message: Message, depth = 0): fc.Arbitrary<Record<string, unknown>> {
   const entries = Object.entries(message.fields).flatMap(([member, field]) => {
-    const value = arbitraryValue(field.of, depth);
+    const value = arbitraryValue(field.valueType, depth);
     if (value === undefined) return [];
     return [[member, field.repeated ? fc.array(value, { maxLength: 3 }) : value] as const];
   });
@@ -74,19 +76,28 @@ function arbitraryValue(fieldType: FieldType, depth: number): fc.Arbitrary<unkno
 function normalize(message: Message, value: unknown): unknown {
   if (typeof value !== "object" || value === null) return value;
   const fieldValues = new Map(Object.entries(value));
-  return Object.entries(message.fields).map(([member, { of, repeated, inOneof }]) => {
+  return Object.entries(message.fields).map(([member, { valueType, repeated, inOneof }]) => {
     const convert = (item: unknown): unknown => {
-      if (of.type === "message") return normalize(of.message(), item);
-      if (of.type === "bytes" && item instanceof Uint8Array) return `bytes ${Buffer.from(item).toString("hex")}`;
-      if (of.type === "enum") return typeof item === "number" ? of.names[item] : item;
+      if (valueType.type === "message") return normalize(valueType.message(), item);
+      if (valueType.type === "bytes" && item instanceof Uint8Array) return `bytes ${Buffer.from(item).toString("hex")}`;
+      if (valueType.type === "enum") return typeof item === "number" ? valueType.names[item] : item;
       return String(item);
     };
     const item = fieldValues.get(member);
     if (repeated) return [member, Array.isArray(item) ? item.map(convert) : []];
     if (item !== undefined && item !== null) return [member, convert(item)];
-    if (of.type === "message" || inOneof) return [member, undefined];
-    if (of.type === "enum") return [member, of.names[0]];
-    return [member, of.type === "bytes" ? "bytes " : of.type === "string" ? "" : of.type === "bool" ? "false" : "0"];
+    if (valueType.type === "message" || inOneof) return [member, undefined];
+    if (valueType.type === "enum") return [member, valueType.names[0]];
+    return [
+      member,
+      valueType.type === "bytes"
+        ? "bytes "
+        : valueType.type === "string"
+          ? ""
+          : valueType.type === "bool"
+            ? "false"
+            : "0",
+    ];
   });
 }
 
@@ -95,7 +106,7 @@ function toProtobufjs(message: Message, value: unknown): Record<string, unknown>
   if (typeof value !== "object" || value === null) throw new TypeError("want a message");
   return Object.fromEntries(
     Object.entries(value).map(([member, item]) => {
-      const of = message.fields[member]?.of;
+      const of = message.fields[member]?.valueType;
       const convertElement = (element: unknown): unknown => {
         if (of?.type === "message") return toProtobufjs(of.message(), element);
         if (of?.type === "enum") return of.names.indexOf(String(element));
@@ -228,14 +239,14 @@ describe("etcd's .proto files", () => {
       const ownFields = Object.entries(message.fields).map(([member, field]) => [
         protoNameOf(member, field),
         field.number,
-        scalarName(field.of),
+        scalarName(field.valueType),
         field.repeated,
       ]);
       expect([message.name, ...ownFields]).toEqual([message.name, ...publishedFields]);
-      for (const { of } of Object.values(message.fields)) {
-        if (of.type !== "enum") continue;
-        const values = Object.values(type.lookupEnum(of.name).values);
-        expect(values).toEqual(of.names.map((_, at) => at));
+      for (const { valueType } of Object.values(message.fields)) {
+        if (valueType.type !== "enum") continue;
+        const values = Object.values(type.lookupEnum(valueType.name).values);
+        expect(values).toEqual(valueType.names.map((_, at) => at));
       }
     }
   });
@@ -251,7 +262,7 @@ describe("etcd's .proto files", () => {
       expect(ownMethod?.response.name).toBe(method.responseType);
       expect(ownMethod?.requestStream).toBe(method.requestStream === true);
       expect(ownMethod?.responseStream).toBe(method.responseStream === true);
-      for (const gateway of ownMethod?.http ?? []) expect(protoSources).toContain(`"${gateway}"`);
+      for (const gateway of ownMethod?.httpPaths ?? []) expect(protoSources).toContain(`"${gateway}"`);
     }
   });
 });

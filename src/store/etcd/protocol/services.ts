@@ -1,6 +1,6 @@
 /**
  * The methods of etcd v3's rpc.proto (without Auth), v3lock.proto, v3election.proto and grpc.health.v1. The server and
- * the client share this table. `http` is a method's path in the JSON gateway (google.api.http in the .proto files).
+ * the client share this table. `httpPaths` is a method's path in the JSON gateway (google.api.http in the .proto files).
  */
 
 import type { Message } from "../../../protocols/protobuf/schema.ts";
@@ -16,7 +16,7 @@ export interface Method<Request extends Message = Message, Response extends Mess
   readonly requestStream: boolean;
   readonly responseStream: boolean;
   /** The method's paths in the JSON gateway. All use POST. */
-  readonly http: readonly string[];
+  readonly httpPaths: readonly string[];
 }
 
 function unary<Request extends Message, Response extends Message>(
@@ -25,7 +25,7 @@ function unary<Request extends Message, Response extends Message>(
   response: Response,
   ...http: readonly string[]
 ): Method<Request, Response> & { readonly requestStream: false; readonly responseStream: false } {
-  return { path, request, response, requestStream: false, responseStream: false, http };
+  return { path, request, response, requestStream: false, responseStream: false, httpPaths: http };
 }
 
 function serverStream<Request extends Message, Response extends Message>(
@@ -34,7 +34,7 @@ function serverStream<Request extends Message, Response extends Message>(
   response: Response,
   ...http: readonly string[]
 ): Method<Request, Response> & { readonly requestStream: false; readonly responseStream: true } {
-  return { path, request, response, requestStream: false, responseStream: true, http };
+  return { path, request, response, requestStream: false, responseStream: true, httpPaths: http };
 }
 
 function bidiStream<Request extends Message, Response extends Message>(
@@ -43,7 +43,7 @@ function bidiStream<Request extends Message, Response extends Message>(
   response: Response,
   ...http: readonly string[]
 ): Method<Request, Response> & { readonly requestStream: true; readonly responseStream: true } {
-  return { path, request, response, requestStream: true, responseStream: true, http };
+  return { path, request, response, requestStream: true, responseStream: true, httpPaths: http };
 }
 
 export const methods = {

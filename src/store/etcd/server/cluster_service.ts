@@ -41,11 +41,11 @@ export function clusterService(store: ClusterStore): Handler[] {
       await mapRejection(store.memberPromote(id), "learnerNotReady");
       return headerAndMembers();
     }),
-    ...maintenanceCalls(store),
+    ...maintenanceService(store),
   ];
 }
 
-function maintenanceCalls(store: ClusterStore): Handler[] {
+function maintenanceService(store: ClusterStore): Handler[] {
   return [
     unaryHandler(store, methods.status, () => statusOf(store)),
     unaryHandler(store, methods.alarm, ({ action, memberId, alarm }) => handleAlarm(store, action, memberId, alarm)),

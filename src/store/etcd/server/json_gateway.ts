@@ -59,7 +59,7 @@ function routesOf(calls: GrpcMethods): ReadonlyMap<string, Route> {
   for (const method of Object.values<Method>(methods)) {
     const call = calls.get(method.path);
     if (call === undefined) continue;
-    for (const path of method.http)
+    for (const path of method.httpPaths)
       for (const prefix of ["/v3/", "/v3beta/"]) routes.set(path.replace("/v3/", prefix), { method, call });
   }
   return routes;

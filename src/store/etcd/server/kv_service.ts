@@ -38,7 +38,7 @@ export function kvService(store: ClusterStore): Handler[] {
     unaryHandler(store, methods.txn, async (request) => {
       const { revision, succeeded, results } = await store.txn(txnOf(request, maxOperations));
       const responseBuilder = new TxnResponseBuilder(revision, results);
-      const responses = results.map((result) => responseBuilder.of(result));
+      const responses = results.map((result) => responseBuilder.responseFor(result));
       return { header: headerOf(store, revision), succeeded, responses };
     }),
     unaryHandler(store, methods.compact, async ({ revision }) => {
@@ -151,7 +151,7 @@ class TxnResponseBuilder {
     this.#reportedRevision = results.some(hasChanged) ? revision - 1 : revision;
   }
 
-  of(result: OperationResult): messages.ResponseOpInput {
+  responseFor(result: OperationResult): messages.ResponseOpInput {
     if (hasChanged(result) && result.type !== "txn") this.#reportedRevision = this.#revision;
     const header = { revision: this.#reportedRevision };
     switch (result.type) {
@@ -162,7 +162,7 @@ class TxnResponseBuilder {
       case "deleteRange":
         return { responseDeleteRange: { header, deleted: result.deleted, prevKvs: result.previous } };
       case "txn": {
-        const responses = result.results.map((nested) => this.of(nested));
+        const responses = result.results.map((nested) => this.responseFor(nested));
         return { responseTxn: { header: {}, succeeded: result.succeeded, responses } };
       }
     }

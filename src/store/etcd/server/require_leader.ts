@@ -46,7 +46,7 @@ function guardedUnary(method: UnaryMethod, hasLeader: () => boolean): UnaryMetho
 class LeaderStreams {
   readonly #hasLeader: () => boolean;
   readonly #clock: Clock;
-  readonly #open = new Set<LeaderStream>();
+  readonly #openStreams = new Set<LeaderStream>();
   #timer: Timer | undefined;
   #leaderlessChecks = 0;
 
@@ -61,8 +61,8 @@ class LeaderStreams {
       open: (call) => {
         if (call.header(leaderHeader) !== "true") return method.open(call);
         const stream = new LeaderStream(call, method, (endedStream) => this.#forget(endedStream));
-        if (stream.isOver) return stream;
-        this.#open.add(stream);
+        if (stream.isEnded) return stream;
+        this.#openStreams.add(stream);
         this.#timer ??= this.#clock.schedule(checkIntervalMs, () => this.#check());
         return stream;
       },
@@ -70,8 +70,8 @@ class LeaderStreams {
   }
 
   #forget(stream: LeaderStream): void {
-    this.#open.delete(stream);
-    if (this.#open.size > 0) return;
+    this.#openStreams.delete(stream);
+    if (this.#openStreams.size > 0) return;
     this.#timer?.cancel();
     this.#timer = undefined;
     this.#leaderlessChecks = 0;
@@ -80,13 +80,14 @@ class LeaderStreams {
   #check(): void {
     this.#timer = this.#clock.schedule(checkIntervalMs, () => this.#check());
     this.#leaderlessChecks = this.#hasLeader() ? 0 : this.#leaderlessChecks + 1;
-    if (this.#leaderlessChecks >= maxLeaderlessChecks) for (const stream of [...this.#open]) stream.failWithNoLeader();
+    if (this.#leaderlessChecks >= maxLeaderlessChecks)
+      for (const stream of [...this.#openStreams]) stream.failWithNoLeader();
   }
 }
 
 /** A stream that requires a leader. It relays between the connection and the method's handler. */
 class LeaderStream implements ServerStream, StreamReceiver {
-  isOver = false;
+  isEnded = false;
   readonly #call: ServerStream;
   readonly #receiver: StreamReceiver;
   readonly #onEnd: (stream: LeaderStream) => void;
@@ -137,8 +138,8 @@ class LeaderStream implements ServerStream, StreamReceiver {
   }
 
   #markEnded(): void {
-    if (this.isOver) return;
-    this.isOver = true;
+    if (this.isEnded) return;
+    this.isEnded = true;
     this.#onEnd(this);
   }
 }

@@ -186,7 +186,7 @@ class SlowClient implements ServerStream {
 
 function openWatchStream(
   client: ServerStream,
-  options: { fragmentBytes?: number; progressEveryMs?: number; clock?: VirtualClock } = {},
+  options: { fragmentBytes?: number; progressIntervalMs?: number; clock?: VirtualClock } = {},
 ) {
   const [call] = watchService({ store: etcdServer.store, clock: realClock, ...options });
   if (call?.[1].kind !== "stream") throw new Error("Watch is a stream");
@@ -311,7 +311,7 @@ describe("a watch stream", () => {
     const name = uniquePrefix();
     const clock = new VirtualClock();
     const client = new SlowClient();
-    const stream = openWatchStream(client, { progressEveryMs: 60_000, clock });
+    const stream = openWatchStream(client, { progressIntervalMs: 60_000, clock });
     stream.create({ key: bytes(name), progressNotify: true });
     stream.create({ key: bytes(name) });
     await waitForDelivery();

@@ -25,7 +25,7 @@ export interface WatchServiceOptions {
   readonly store: ClusterStore;
   readonly clock: Clock;
   /** How often an idle watch with `progressNotify` is sent the current revision. Default 10 minutes, as in etcd. */
-  readonly progressEveryMs?: number;
+  readonly progressIntervalMs?: number;
   /** The size at which responses are split, if the client accepts fragments. Default 2 MiB, as in etcd. */
   readonly fragmentBytes?: number;
 }
@@ -317,7 +317,7 @@ class WatchStream implements StreamReceiver {
 
   /** Schedules the periodic progress notifications for idle watches. */
   #scheduleProgressCheck(): void {
-    this.#timer ??= this.#options.clock.schedule(this.#options.progressEveryMs ?? 600_000, () => {
+    this.#timer ??= this.#options.clock.schedule(this.#options.progressIntervalMs ?? 600_000, () => {
       this.#timer = undefined;
       if (this.#isEnded) return;
       let hasNotifyWatch = false;

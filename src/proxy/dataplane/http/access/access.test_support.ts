@@ -67,8 +67,8 @@ export class AccessBench extends HttpBench {
           }),
         ),
     };
-    const { plain, secure, findings } = ingressRoutes(objects, Date.now());
-    const listeners = [plain, secure].map((hosts, at) => ({ port: 0, address, tls: at === 1, hosts }));
+    const { httpHosts, httpsHosts, findings } = ingressRoutes(objects, Date.now());
+    const listeners = [httpHosts, httpsHosts].map((hosts, at) => ({ port: 0, address, tls: at === 1, hosts }));
     // Round-trip through JSON, as the control socket does, so that no object keeps its identity.
     await this.ingressProxy.apply(JSON.parse(JSON.stringify(withSharedCas({ listeners, certificates: [] })))).opened;
     [this.port = 0, this.securePort = 0] = this.ingressProxy.boundPorts;

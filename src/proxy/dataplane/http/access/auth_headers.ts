@@ -42,8 +42,8 @@ export function subrequestHeaders(
   for (const { name, value } of [...defaultHeaders, ...configured]) proxyHeaders.set(name, variables.expand(value));
   const reserved = new Set([...proxyHeaders.keys(), ...clientCertificateHeaders].map(canonicalName));
   const headers: string[] = [];
-  for (let at = 0; at < variables.forwarded.length; at += 2) {
-    const [name = "", value = ""] = variables.forwarded.slice(at, at + 2);
+  for (let at = 0; at < variables.forwardedHeaders.length; at += 2) {
+    const [name = "", value = ""] = variables.forwardedHeaders.slice(at, at + 2);
     const canonical = canonicalName(name);
     if (!reserved.has(canonical) && !proxyOnlyHeaderPattern.test(canonical)) headers.push(name, value);
   }

@@ -119,7 +119,7 @@ describe("the cost of password checks", () => {
   });
 
   test("the queue is bounded and serves clients round robin", async () => {
-    const queue = new FairQueue(realClock, { total: 4, perClient: 3, waitMs: 60_000 });
+    const queue = new FairQueue(realClock, { total: 4, perClient: 3, maxWaitMs: 60_000 });
     const order: string[] = [];
     const results = await Promise.all(
       [..."aaaaabc"].map((client) => queue.run(client, async () => void order.push(client))),
@@ -130,7 +130,7 @@ describe("the cost of password checks", () => {
 
   test("a job that has waited too long is not started", async () => {
     let nowMs = 0;
-    const queue = new FairQueue({ ...realClock, monotonicMs: () => nowMs }, { total: 4, perClient: 4, waitMs: 10 });
+    const queue = new FairQueue({ ...realClock, monotonicMs: () => nowMs }, { total: 4, perClient: 4, maxWaitMs: 10 });
     const slowJob = async () => {
       await Promise.resolve();
       nowMs += 11;

@@ -10,7 +10,7 @@ import { matchesHash } from "./htpasswd.ts";
 import { type AccessRequest, type AccessVerdict, denied, headerValues } from "./verdict.ts";
 
 const maxCached = 1000;
-const queueLimits = { total: 256, perClient: 16, waitMs: 10_000 };
+const queueLimits = { total: 256, perClient: 16, maxWaitMs: 10_000 };
 const allowVerdict: AccessVerdict = { requestChange: { remove: ["authorization"] } };
 
 export function basicCredentials({ headers }: ClientRequest): { user: string; password: Buffer } | undefined {
@@ -59,14 +59,14 @@ export class Passwords {
       .run(clientKey(address), () => matchesHash(password, hash).catch(() => false))
       .then((result) => {
         this.#pendingChecks.delete(cacheKey);
-        if (result === true) this.#remember(cacheKey);
+        if (result === true) this.#cacheVerified(cacheKey);
         return result;
       });
     this.#pendingChecks.set(cacheKey, pendingCheck);
     return pendingCheck;
   }
 
-  #remember(cacheKey: string): void {
+  #cacheVerified(cacheKey: string): void {
     const [oldest = ""] = this.#verifiedPasswords;
     if (this.#verifiedPasswords.size >= maxCached) this.#verifiedPasswords.delete(oldest);
     this.#verifiedPasswords.add(cacheKey);

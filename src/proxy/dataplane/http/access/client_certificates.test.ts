@@ -204,8 +204,8 @@ test.each(["team.test", "*.team.test"])(
       { ...shared, metadata: { ...shared.metadata, annotations } },
     ];
     const secrets = [secret("shop", "root.crt"), secret("team", "stranger.crt")];
-    const { secure } = ingressRoutes(clusterOf(ingresses, { secrets }), 0);
-    const route = secure.find(({ name }) => name === host)?.routes.find(({ key }) => key.includes("/guarded/"));
+    const { httpsHosts } = ingressRoutes(clusterOf(ingresses, { secrets }), 0);
+    const route = httpsHosts.find(({ name }) => name === host)?.routes.find(({ key }) => key.includes("/guarded/"));
     const cas = route?.filters?.flatMap((filter) => (filter.type === "clientCertificate" ? filter.ca : []));
     expect(cas).toEqual([read("stranger.crt"), read("root.crt")]);
   },
@@ -306,7 +306,7 @@ test("parses a CA Secret once, and stores one copy of it for all routes", () => 
   const ingresses = Array.from({ length: 20 }, (_, at) =>
     annotatedIngress(`web${at}`, ownCaSettings, { path: `/${at}` }),
   );
-  const { secure: hosts } = ingressRoutes(clusterOf(ingresses, { secrets: [secret] }), 0);
+  const { httpsHosts: hosts } = ingressRoutes(clusterOf(ingresses, { secrets: [secret] }), 0);
   const state = withSharedCas({ listeners: [{ port: 443, tls: true, hosts }], certificates: [] });
   expect(reads).toBe(1);
   expect(JSON.stringify(state).length).toBeLessThan(JSON.stringify(data).length);

@@ -4,7 +4,7 @@ export interface FairQueueLimits {
   readonly total: number;
   readonly perClient: number;
   /** The maximum time in the queue. A job that has waited longer is not started. */
-  readonly waitMs: number;
+  readonly maxWaitMs: number;
 }
 
 /** Runs one job at a time and serves clients round robin, so that one client's jobs do not starve another's. */
@@ -33,7 +33,7 @@ export class FairQueue {
     }
     this.#isRunning = true;
     try {
-      return this.#clock.monotonicMs() - queuedMs > this.#limits.waitMs ? "busy" : await job();
+      return this.#clock.monotonicMs() - queuedMs > this.#limits.maxWaitMs ? "busy" : await job();
     } finally {
       this.#startNext();
     }

@@ -17,12 +17,12 @@ const toBytes = (text: string): string => Buffer.from(text).toString("latin1");
 /** The values of nginx variables for one request. Like header values, they have one character per byte. */
 export class RequestVariables {
   /** The request's headers as they would be forwarded to a backend. Their X-Forwarded-* values cannot be forged. */
-  readonly forwarded: Headers;
+  readonly forwardedHeaders: Headers;
   readonly #access: AccessRequest;
 
   constructor(access: AccessRequest) {
     this.#access = access;
-    this.forwarded = forwardedHeaders(access.client, access.request, () => randomBytes(16).toString("hex"));
+    this.forwardedHeaders = forwardedHeaders(access.client, access.request, () => randomBytes(16).toString("hex"));
   }
 
   expand(template: string): string {
@@ -78,7 +78,7 @@ export class RequestVariables {
   }
 
   #header(name: string): string {
-    return headerValues(this.forwarded, name).join(", ");
+    return headerValues(this.forwardedHeaders, name).join(", ");
   }
 }
 

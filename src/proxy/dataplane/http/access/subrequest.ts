@@ -41,7 +41,7 @@ class Subrequest implements UpstreamEvents, EndpointOutcome {
   #isReused = false;
   #connecting: { cancel(): void } | undefined;
   #connectTimer: Timer | undefined;
-  #call: UpstreamRequest | undefined;
+  #upstreamRequest: UpstreamRequest | undefined;
   #timer: Timer | undefined;
   #hasResponse = false;
   #discardedBytes = 0;
@@ -71,7 +71,9 @@ class Subrequest implements UpstreamEvents, EndpointOutcome {
       return;
     }
     this.#endpoint = endpoint;
-    const idleConnection = this.#isReused ? undefined : endpoint.take(idempotentMethods.has(this.#head.method));
+    const idleConnection = this.#isReused
+      ? undefined
+      : endpoint.takePooledConnection(idempotentMethods.has(this.#head.method));
     this.#isReused = idleConnection !== undefined;
     if (idleConnection !== undefined) {
       this.connected(idleConnection);
@@ -87,8 +89,8 @@ class Subrequest implements UpstreamEvents, EndpointOutcome {
   connected(connection: EndpointConnection): void {
     this.#connectTimer?.cancel();
     this.#connecting = undefined;
-    this.#call = connection.request(this.#head, this);
-    this.#call.finish(undefined);
+    this.#upstreamRequest = connection.request(this.#head, this);
+    this.#upstreamRequest.finish(undefined);
   }
 
   refused(reason: string): void {
@@ -99,7 +101,7 @@ class Subrequest implements UpstreamEvents, EndpointOutcome {
   }
 
   upstreamFailed(reason: string): void {
-    this.#call = undefined;
+    this.#upstreamRequest = undefined;
     if (this.#hasResponse || !idempotentMethods.has(this.#head.method)) {
       this.#stop(reason);
       return;
@@ -111,7 +113,7 @@ class Subrequest implements UpstreamEvents, EndpointOutcome {
 
   #markFailed(): void {
     if (this.#endpoint === undefined) return;
-    this.#backend.balancer.failed(this.#endpoint);
+    this.#backend.balancer.recordFailure(this.#endpoint);
     this.#failedEndpoints.add(this.#endpoint);
   }
 
@@ -128,13 +130,13 @@ class Subrequest implements UpstreamEvents, EndpointOutcome {
   }
 
   responseEnded(): void {
-    this.#call = undefined;
+    this.#upstreamRequest = undefined;
     this.#timer?.cancel();
   }
 
   switchedProtocols(_headers: Headers, _upgrade: string, wire: Wire): void {
     wire.reset();
-    this.#call = undefined;
+    this.#upstreamRequest = undefined;
     this.#stop("it responded with 101");
   }
 
@@ -146,8 +148,8 @@ class Subrequest implements UpstreamEvents, EndpointOutcome {
     this.#timer?.cancel();
     this.#connectTimer?.cancel();
     this.#connecting?.cancel();
-    this.#call?.cancel();
-    this.#call = undefined;
+    this.#upstreamRequest?.cancel();
+    this.#upstreamRequest = undefined;
     this.#resolve({ failure });
   }
 }

@@ -37,8 +37,8 @@ export class Http1Client implements StreamEvents, Client, ClientConnection, Body
   readonly #owner: ClientOwner;
   /** The deadline between requests. During a request, the `Exchange` enforces the timeouts instead. */
   #deadlineMs = noDeadline;
-  readonly #head = new HeadReader();
-  readonly #body = new BodyReader();
+  readonly #headReader = new HeadReader();
+  readonly #bodyReader = new BodyReader();
   #origin: Origin;
   /** Received bytes that cannot be processed yet, such as the next pipelined request. */
   #input: Uint8Array | undefined;
@@ -75,7 +75,7 @@ export class Http1Client implements StreamEvents, Client, ClientConnection, Body
   }
 
   get bufferedBytes(): number {
-    const ownBytes = this.#head.bufferedBytes + this.#lastText.length + (this.#input?.length ?? 0);
+    const ownBytes = this.#headReader.bufferedBytes + this.#lastText.length + (this.#input?.length ?? 0);
     return ownBytes + (this.#exchange?.bufferedBytes ?? 0);
   }
 
@@ -157,7 +157,7 @@ export class Http1Client implements StreamEvents, Client, ClientConnection, Body
     this.#deadlineMs = noDeadline;
     if (this.#isClosing) this.#wire.close();
     else if (this.#hasClientHalfClosed) this.#wire.reset();
-    else if (this.#head.hasPartialHead) this.#reject(408);
+    else if (this.#headReader.hasPartialHead) this.#reject(408);
     else this.#close();
   }
 
@@ -201,14 +201,14 @@ export class Http1Client implements StreamEvents, Client, ClientConnection, Body
 
   #readPart(chunk: Uint8Array): number {
     try {
-      if (this.#request !== undefined) return this.#body.read(chunk, 0, this);
+      if (this.#request !== undefined) return this.#bodyReader.read(chunk, 0, this);
       let at = 0;
-      const wasPartial = this.#head.hasPartialHead;
+      const wasPartial = this.#headReader.hasPartialHead;
       // Empty lines before a request are ignored (RFC 9112, 2.2).
       if (!wasPartial) while (chunk[at] === 13 || chunk[at] === 10) at++;
       if (at === chunk.length) return at;
-      at = this.#head.read(chunk, at);
-      const text = this.#head.take();
+      at = this.#headReader.read(chunk, at);
+      const text = this.#headReader.take();
       if (text === http2Preface) {
         this.#detach();
         this.#owner.switchToHttp2(this.#link, Buffer.concat([Buffer.from(text), chunk.subarray(at)]));
@@ -238,7 +238,7 @@ export class Http1Client implements StreamEvents, Client, ClientConnection, Body
     this.#mustSendContinue = request.expectsContinue && !this.#isRequestComplete;
     this.#deadlineMs = noDeadline;
     this.#origin = this.#link.originOf(request);
-    this.#body.begin(request.length);
+    this.#bodyReader.begin(request.length);
     const exchange = this.#owner.exchange(this, request);
     this.#exchange = exchange;
     if (this.#isRequestComplete) exchange.requestEnded();
@@ -254,7 +254,7 @@ export class Http1Client implements StreamEvents, Client, ClientConnection, Body
     this.#exchange?.requestEnded();
   }
 
-  readBody(shouldRead: boolean): void {
+  setReadingBody(shouldRead: boolean): void {
     if (shouldRead && this.#mustSendContinue) {
       this.#mustSendContinue = false;
       this.#wire.writeText("HTTP/1.1 100 Continue\r\n\r\n");

@@ -32,7 +32,7 @@ export class Http2Client implements ClientConnection, Http2ConnectionOwner {
   /** The active requests, by stream ID. A request is removed once its entire response has been sent. */
   readonly #requests = new InFlightMap<Http2Request>();
   /** When the connection last had a request. PINGs do not count. */
-  #activeMs: number;
+  #lastActiveMs: number;
   /** Whether a stream was opened since the last check. */
   #hasOpenedStream = false;
   #isDraining = false;
@@ -45,9 +45,15 @@ export class Http2Client implements ClientConnection, Http2ConnectionOwner {
     this.link = link;
     this.owner = owner;
     const { clock } = link.edge;
-    this.#activeMs = clock.monotonicMs();
+    this.#lastActiveMs = clock.monotonicMs();
     const bytes = new WireBytes(link.wire);
-    const options = { ...limits, isPaced: true, maxHeaderListBytes: maxHeadBytes, defer: owner.afterEvents, clock };
+    const options = {
+      ...limits,
+      usesManualFlowControl: true,
+      maxHeaderListBytes: maxHeadBytes,
+      defer: owner.afterEvents,
+      clock,
+    };
     this.http2 = new Http2Connection(
       bytes,
       { ...options, role: "server", monotonicMs: () => clock.monotonicMs() },
@@ -66,16 +72,16 @@ export class Http2Client implements ClientConnection, Http2ConnectionOwner {
     if (this.#isDraining) return;
     this.#isDraining = true;
     this.http2.announceShutdown(reason);
-    this.link.edge.clock.schedule(goawayGraceMs, () => this.http2.leave(reason));
+    this.link.edge.clock.schedule(goawayGraceMs, () => this.http2.closeGracefully(reason));
   }
 
   check(nowMs: number): void {
     const requests = this.#requests.list();
     const hasAnyProgressed = requests.filter((request) => request.takeProgress()).length > 0;
     for (const request of requests) request.check(nowMs, hasAnyProgressed);
-    if (this.#hasOpenedStream || requests.length > 0 || this.link.wire.unwrittenBytes > 0) this.#activeMs = nowMs;
+    if (this.#hasOpenedStream || requests.length > 0 || this.link.wire.unwrittenBytes > 0) this.#lastActiveMs = nowMs;
     this.#hasOpenedStream = false;
-    if (nowMs - this.#activeMs >= this.link.edge.settings.idleTimeoutMs) this.http2.end(errorCode.noError, "idle");
+    if (nowMs - this.#lastActiveMs >= this.link.edge.settings.idleTimeoutMs) this.http2.end(errorCode.noError, "idle");
   }
 
   opened(stream: Http2Stream, headers: HeaderList, isEnd: boolean): StreamOwner {
@@ -88,7 +94,7 @@ export class Http2Client implements ClientConnection, Http2ConnectionOwner {
     const request = this.#lastRequest;
     if (request === "malformed") this.http2.reset(stream, errorCode.protocolError);
     else if (typeof request === "number") this.#reject(stream, request);
-    else if (!this.link.countRequests(this.#requests.size + 1)) this.http2.reset(stream, errorCode.refusedStream);
+    else if (!this.link.trySetRequestCount(this.#requests.size + 1)) this.http2.reset(stream, errorCode.refusedStream);
     else {
       const http2Request = new Http2Request(this, stream, request);
       this.#requests.add(stream.id, http2Request);
@@ -105,7 +111,7 @@ export class Http2Client implements ClientConnection, Http2ConnectionOwner {
 
   removeRequest(stream: Http2Stream): void {
     this.#requests.delete(stream.id);
-    this.link.countRequests(this.#requests.size);
+    this.link.trySetRequestCount(this.#requests.size);
   }
 
   changed(): void {}
@@ -261,7 +267,7 @@ class Http2Request implements StreamOwner, Client {
     this.#exchange.clientDisconnected();
   }
 
-  readBody(shouldRead: boolean): void {
+  setReadingBody(shouldRead: boolean): void {
     if (shouldRead && this.#mustSendContinue) {
       this.#mustSendContinue = false;
       this.#connection.http2.sendHeaders(this.#stream, encodeHeaderList([":status", "100"]));

@@ -55,9 +55,9 @@ export class ClientLink implements StreamEvents, CheckedConnection, BufferHolder
   /** The number of concurrent HTTP/2 requests beyond the first. Each counts as an additional connection. */
   #extraRequestCount = 0;
   /** The received part of the PROXY header. Undefined if no header is expected. */
-  #preamble: Buffer | undefined;
+  #partialProxyHeader: Buffer | undefined;
   /** The received part of the ClientHello. Undefined unless the owner routes by server name. */
-  #hello: Buffer | undefined;
+  #partialClientHello: Buffer | undefined;
   #lastWrittenBytes = 0;
   #lastProgressMs: number;
 
@@ -89,7 +89,7 @@ export class ClientLink implements StreamEvents, CheckedConnection, BufferHolder
     edge.watch(this);
     wire.events = this;
     wire.whenClosed = () => this.#release();
-    if (sendsHeader) this.#preamble = empty;
+    if (sendsHeader) this.#partialProxyHeader = empty;
     else this.#open(empty);
   }
 
@@ -114,7 +114,7 @@ export class ClientLink implements StreamEvents, CheckedConnection, BufferHolder
 
   #readHello(bytes: Buffer): void {
     const hello = parseClientHello(bytes);
-    this.#hello = hello === "incomplete" ? bytes : undefined;
+    this.#partialClientHello = hello === "incomplete" ? bytes : undefined;
     if (hello === "invalid") this.wire.reset();
     else if (hello !== "incomplete") this.#owner.route(this, hello.serverName, bytes);
   }
@@ -130,7 +130,7 @@ export class ClientLink implements StreamEvents, CheckedConnection, BufferHolder
     const usage = this.#usage;
     if (usage === undefined) return;
     this.#setBufferedBytes(0);
-    this.countRequests(0);
+    this.trySetRequestCount(0);
     this.#usage = undefined;
     this.edge.limits.release(usage);
   }
@@ -145,7 +145,7 @@ export class ClientLink implements StreamEvents, CheckedConnection, BufferHolder
   }
 
   /** Sets the number of concurrent HTTP/2 requests. Returns false if that exceeds a limit. */
-  countRequests(count: number): boolean {
+  trySetRequestCount(count: number): boolean {
     const usage = this.#usage;
     if (usage === undefined) return false;
     for (; this.#extraRequestCount > Math.max(0, count - 1); this.#extraRequestCount--) this.edge.limits.release(usage);
@@ -191,11 +191,11 @@ export class ClientLink implements StreamEvents, CheckedConnection, BufferHolder
   // Socket events. These handlers apply only until the protocol handler takes over.
 
   data(chunk: Uint8Array): void {
-    if (this.#hello !== undefined) this.#readHello(Buffer.concat([this.#hello, chunk]));
-    if (this.#preamble === undefined) return;
-    const bytes = Buffer.concat([this.#preamble, chunk]);
+    if (this.#partialClientHello !== undefined) this.#readHello(Buffer.concat([this.#partialClientHello, chunk]));
+    if (this.#partialProxyHeader === undefined) return;
+    const bytes = Buffer.concat([this.#partialProxyHeader, chunk]);
     const header = parseProxyHeader(bytes);
-    this.#preamble = header === "incomplete" ? bytes : undefined;
+    this.#partialProxyHeader = header === "incomplete" ? bytes : undefined;
     if (header === "incomplete") return;
     if (header === "invalid") {
       this.edge.warn(

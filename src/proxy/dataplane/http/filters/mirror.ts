@@ -15,7 +15,7 @@ export class Mirror implements UpstreamEvents, EndpointOutcome, Expiring {
   readonly #deadlines: Deadlines;
   readonly #head: UpstreamRequestHead;
   #connecting: { cancel(): void } | undefined;
-  #call: UpstreamRequest | undefined;
+  #upstreamRequest: UpstreamRequest | undefined;
   #bufferedChunks: Uint8Array[] = [];
   #bufferedBytes = 0;
   #isPaused = false;
@@ -29,7 +29,7 @@ export class Mirror implements UpstreamEvents, EndpointOutcome, Expiring {
     deadlines.watch(this);
     this.#head = head;
     const endpoint: Endpoint | undefined = balancer.pick("");
-    const idleConnection = endpoint?.take(true);
+    const idleConnection = endpoint?.takePooledConnection(true);
     if (idleConnection !== undefined) this.connected(idleConnection);
     else if (endpoint !== undefined) this.#connecting = endpoint.connect(this);
     else this.refused();
@@ -37,8 +37,8 @@ export class Mirror implements UpstreamEvents, EndpointOutcome, Expiring {
 
   connected(connection: EndpointConnection): void {
     this.#connecting = undefined;
-    this.#call = connection.request(this.#head, this);
-    if (this.#isFinished) this.#call.cancel();
+    this.#upstreamRequest = connection.request(this.#head, this);
+    if (this.#isFinished) this.#upstreamRequest.cancel();
     else this.upstreamWritable();
   }
 
@@ -59,8 +59,8 @@ export class Mirror implements UpstreamEvents, EndpointOutcome, Expiring {
   stop(): void {
     this.refused();
     this.#connecting?.cancel();
-    this.#call?.cancel();
-    this.#call = undefined;
+    this.#upstreamRequest?.cancel();
+    this.#upstreamRequest = undefined;
   }
 
   expired(): void {
@@ -68,7 +68,7 @@ export class Mirror implements UpstreamEvents, EndpointOutcome, Expiring {
   }
 
   upstreamWritable(): void {
-    const call = this.#call;
+    const call = this.#upstreamRequest;
     if (call === undefined) return;
     this.#isPaused = false;
     while (this.#bufferedChunks.length > 0 && !this.#isPaused) {
@@ -93,12 +93,12 @@ export class Mirror implements UpstreamEvents, EndpointOutcome, Expiring {
   }
 
   upstreamFailed(): void {
-    this.#call = undefined;
+    this.#upstreamRequest = undefined;
     this.refused();
   }
 
   responseEnded(): void {
-    this.#call = undefined;
+    this.#upstreamRequest = undefined;
     this.refused();
   }
 

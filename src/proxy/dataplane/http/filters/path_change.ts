@@ -1,5 +1,5 @@
 import type { HttpPathChange } from "../../../../ingress/http_state.ts";
-import { asBytes, encodePath, encodeUnprintable, normalPath, pathOf, queryOf } from "../routing/request_path.ts";
+import { asBytes, encodePath, encodeUnprintable, normalisePath, pathOf, queryOf } from "../routing/request_path.ts";
 import type { Match } from "../routing/route_table.ts";
 
 /** Applies a Gateway API path modifier to a request target. The client's query and escapes are preserved. */
@@ -28,12 +28,13 @@ function withCaptures(value: string, { captures }: Match<unknown>): string {
  * cleanly at the prefix and the remainder has no dot segments. Otherwise, re-encodes the normalized path.
  */
 function pathAfterPrefix(rawPath: string, { route, path }: Match<unknown>): string {
-  const prefix = route.path.type === "prefix" ? (normalPath(asBytes(route.path.value)) ?? "").replace(/\/$/, "") : "";
+  const prefix =
+    route.path.type === "prefix" ? (normalisePath(asBytes(route.path.value)) ?? "").replace(/\/$/, "") : "";
   let end = 0;
   for (let segments = prefix.split("/").length - 1; segments > 0; segments--)
     end += /^\/*[^/]*/.exec(rawPath.slice(end))?.[0].length ?? 0;
   const suffix = rawPath.slice(end);
-  const isSameSplit = (end === 0 || normalPath(rawPath.slice(0, end)) === prefix) && !dotSegmentPattern.test(suffix);
+  const isSameSplit = (end === 0 || normalisePath(rawPath.slice(0, end)) === prefix) && !dotSegmentPattern.test(suffix);
   return isSameSplit ? suffix : encodePath(path.slice(prefix.length));
 }
 

@@ -21,13 +21,13 @@ export class Canary {
     this.#pattern = rule.header?.pattern === undefined ? undefined : compilePattern(rule.header.pattern, "anywhere");
   }
 
-  /** Whether the request goes to the canary. `fraction` returns a random number in [0, 1). */
-  shouldReceive(headers: Headers, main: LiveBackend, fraction: () => number): boolean {
+  /** Whether the request goes to the canary. `randomFraction` returns a random number in [0, 1). */
+  shouldReceive(headers: Headers, main: LiveBackend, randomFraction: () => number): boolean {
     if (this.backend.balancer.endpoints.length === 0 || cookieEndpoint(main, headers) !== undefined) return false;
     if (cookieEndpoint(this.backend, headers) !== undefined) return true;
     const { cookie, share } = this.#rule;
     const byCookie = () => (cookie === undefined ? undefined : alwaysOrNever(cookieValue(headers, cookie)));
-    return this.#byHeader(headers) ?? byCookie() ?? fraction() < share;
+    return this.#byHeader(headers) ?? byCookie() ?? randomFraction() < share;
   }
 
   /** Whether the canary header selects the canary. Returns undefined if the next rule should decide. */

@@ -78,10 +78,10 @@ export class IngressBench {
           endpoints: [{ addresses: [address] }],
         }),
       );
-    const { plain, findings } = ingressRoutes({ ...clusterOf(ingresses, { secrets: [users] }), slices }, 0);
+    const { httpHosts, findings } = ingressRoutes({ ...clusterOf(ingresses, { secrets: [users] }), slices }, 0);
     // Pass the state through JSON and the protocol's validation, as for a real proxy.
     const stateJson = JSON.stringify({
-      listeners: [{ port: 80, address, tls: false, hosts: plain }],
+      listeners: [{ port: 80, address, tls: false, hosts: httpHosts }],
       certificates: [],
     });
     const state = checkHttp(JSON.parse(stateJson), "state");

@@ -13,7 +13,7 @@ export interface LiveRoute {
   readonly key: string;
   readonly backends: readonly LiveBackend[];
   /** The sum of the backends' weights. */
-  readonly weight: number;
+  readonly totalWeight: number;
   readonly canary: Canary | undefined;
   readonly metrics: RouteMetrics;
   /** The backends that the route's filters call: mirrors and authentication services. */
@@ -53,7 +53,7 @@ export class Backends {
     return {
       key: route.key,
       backends,
-      weight: backends.reduce((sum, { state }) => sum + state.weight, 0),
+      totalWeight: backends.reduce((sum, { state }) => sum + state.weight, 0),
       canary: canary?.canary && new Canary(this.acquire(canary), canary.canary),
       metrics,
       filterBackends: new Map(calledByFilters.map((backend) => [backend, this.acquire(backend)])),
@@ -68,11 +68,11 @@ export class Backends {
     let lastPickMs = Number.NEGATIVE_INFINITY;
     for (const state of acquired) {
       const endpoints = this.#endpoints.acquireAll(state);
-      const pickedMs = this.#nextBalancers.get(balancerKey(state))?.replace(endpoints);
+      const pickedMs = this.#nextBalancers.get(balancerKey(state))?.setEndpoints(endpoints);
       lastPickMs = Math.max(lastPickMs, pickedMs ?? lastPickMs);
     }
     for (const [key, balancer] of this.#currentBalancers)
-      if (!this.#nextBalancers.has(key)) lastPickMs = Math.max(lastPickMs, balancer.replace([]));
+      if (!this.#nextBalancers.has(key)) lastPickMs = Math.max(lastPickMs, balancer.setEndpoints([]));
     this.#currentBalancers = this.#nextBalancers;
     this.#nextBalancers = new Map();
     this.#endpoints.commit();
@@ -92,16 +92,16 @@ export function filterBackends({ filters = [], backends }: HttpRoute): HttpBacke
   return all.flatMap((filter) => ("backend" in filter ? [filter.backend] : []));
 }
 
-/** Chooses the canary, or a backend by weight. `fraction` returns a random number in [0, 1). */
+/** Chooses the canary, or a backend by weight. `randomFraction` returns a random number in [0, 1). */
 export function chooseBackend(
-  { backends, weight, canary }: Pick<LiveRoute, "backends" | "weight" | "canary">,
+  { backends, totalWeight, canary }: Pick<LiveRoute, "backends" | "totalWeight" | "canary">,
   headers: Headers,
-  fraction: () => number,
+  randomFraction: () => number,
 ): LiveBackend | undefined {
   const first = backends[0];
-  if (first !== undefined && canary?.shouldReceive(headers, first, fraction)) return canary.backend;
+  if (first !== undefined && canary?.shouldReceive(headers, first, randomFraction)) return canary.backend;
   if (backends.length < 2) return first;
-  let at = fraction() * weight;
+  let at = randomFraction() * totalWeight;
   for (const backend of backends) {
     at -= backend.state.weight;
     if (at < 0) return backend;

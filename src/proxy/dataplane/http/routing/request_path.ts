@@ -8,7 +8,7 @@ const needsNormalising = /%|\/\/|\/\.|^[^/]/;
  * Normalises a path for route matching, as nginx does: decodes escapes, and removes empty and dot segments. Returns
  * undefined if the path climbs above the root or has an invalid escape. The backend still receives the original path.
  */
-export function normalPath(path: string): string | undefined {
+export function normalisePath(path: string): string | undefined {
   if (!needsNormalising.test(path)) return path;
   if (!path.startsWith("/")) return path === "*" ? path : undefined;
   if (/%(?![0-9a-f]{2})|%00/i.test(path)) return undefined;

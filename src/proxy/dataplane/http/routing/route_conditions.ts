@@ -1,7 +1,7 @@
 import type { HttpPathMatch, HttpRoute, HttpValueMatch } from "../../../../ingress/http_state.ts";
 import type { Headers } from "../messages/fields.ts";
 import { compilePattern, type Pattern } from "./pattern.ts";
-import { asBytes, normalPath, percentDecoded, queryOf, queryValue } from "./request_path.ts";
+import { asBytes, normalisePath, percentDecoded, queryOf, queryValue } from "./request_path.ts";
 
 /** The parts of a request that select a route. */
 export interface RoutedRequest {
@@ -23,7 +23,7 @@ export function pathTest(match: HttpPathMatch): Pattern | undefined {
     const text = percentDecoded(asBytes(match.value)).replace(/\/{2,}/g, "/");
     return (path) => (path.startsWith(text) ? noCaptures : undefined);
   }
-  const value = normalPath(asBytes(match.value)) ?? match.value;
+  const value = normalisePath(asBytes(match.value)) ?? match.value;
   if (match.type === "exact") return (path) => (path === value ? noCaptures : undefined);
   const prefix = value.endsWith("/") ? value.slice(0, -1) : value;
   if (prefix === "") return (path) => (path.startsWith("/") ? noCaptures : undefined);

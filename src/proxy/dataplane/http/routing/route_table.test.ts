@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import type { HttpHost, HttpPathMatch, HttpRoute } from "../../../../ingress/http_state.ts";
-import { normalPath } from "./request_path.ts";
+import { normalisePath } from "./request_path.ts";
 import { RouteTable } from "./route_table.ts";
 
 const route = (key: string, path: HttpPathMatch, overrides: Partial<HttpRoute> = {}): HttpRoute => ({
@@ -74,7 +74,7 @@ describe("the path", () => {
     ["/a%00", undefined],
     ["*", "*"],
   ])("%s is normalised to %s, so that no spelling bypasses a rule", (path, normal) => {
-    expect(normalPath(path)).toBe(normal);
+    expect(normalisePath(path)).toBe(normal);
   });
 });
 

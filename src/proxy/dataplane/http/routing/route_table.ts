@@ -3,7 +3,7 @@ import { literalPrefix } from "../../../../ingress/regex/regex_plan.ts";
 import { isGuarded } from "../../../../ingress/route_guards.ts";
 import { pathReadings } from "./path_readings.ts";
 import type { Pattern } from "./pattern.ts";
-import { asBytes, normalPath, pathOf } from "./request_path.ts";
+import { asBytes, normalisePath, pathOf } from "./request_path.ts";
 import { type Condition, conditionsOf, pathTest, type RoutedRequest } from "./route_conditions.ts";
 
 export { headerValue, type RoutedRequest } from "./route_conditions.ts";
@@ -34,7 +34,7 @@ interface Entry<T> {
   readonly matchPath: Pattern;
   readonly conditions: readonly Condition[];
   /** Later routes with a longer literal path, which this route's regular expression can hide. */
-  readonly hidden: Entry<T>[];
+  readonly shadowedEntries: Entry<T>[];
 }
 
 interface HostRoutes<T> {
@@ -60,7 +60,7 @@ export class RouteTable<T> {
     for (const { name, wildcardLabels, routes } of hosts) {
       const entries = routes.map((route) => entryOf(route, dataFor(route)));
       const host = { entries, hasGuards: routes.some(isGuarded) };
-      if (host.hasGuards) recordHiddenRoutes(entries);
+      if (host.hasGuards) recordShadowedRoutes(entries);
       if (name === "") this.#defaultHost = host;
       else if (name.startsWith("*."))
         this.#wildcards.push({ ...host, suffix: name.slice(1), isOneLabel: wildcardLabels === "one" });
@@ -71,7 +71,7 @@ export class RouteTable<T> {
 
   find(request: RoutedRequest): Match<T> | NoMatch {
     const rawPath = pathOf(request.target);
-    const path = normalPath(rawPath);
+    const path = normalisePath(rawPath);
     if (path === undefined) return "badPath";
     const { entries, hasGuards } = this.#routesOf(request.host);
     const match = firstMatch(entries, path, request);
@@ -108,12 +108,12 @@ function firstMatch<T>(
   path: string,
   request: RoutedRequest,
 ): Match<T> | "none" | "tooLong" {
-  for (const { route, data, matchPath, conditions, hidden } of entries) {
+  for (const { route, data, matchPath, conditions, shadowedEntries } of entries) {
     const captures = matchPath(path);
     if (captures === undefined) continue;
     if (captures === "tooLong") return captures;
     if (conditions.length > 0 && !conditions.every((condition) => condition(request))) continue;
-    const hiddenMatch = hidden.length === 0 ? "none" : firstMatch(hidden, path, request);
+    const hiddenMatch = shadowedEntries.length === 0 ? "none" : firstMatch(shadowedEntries, path, request);
     if (hiddenMatch === "none") return { route, data, path, captures };
     if (hiddenMatch === "tooLong") return hiddenMatch;
     return { route, data, path, captures, alsoGuardedBy: [hiddenMatch, ...(hiddenMatch.alsoGuardedBy ?? [])] };
@@ -122,7 +122,7 @@ function firstMatch<T>(
 }
 
 function entryOf<T>(route: HttpRoute, data: T): Entry<T> {
-  const entry = { route, data, conditions: conditionsOf(route), hidden: [] };
+  const entry = { route, data, conditions: conditionsOf(route), shadowedEntries: [] };
   const matchPath = pathTest(route.path);
   if (matchPath !== undefined) return { ...entry, matchPath };
   if (!isGuarded(route)) return { ...entry, matchPath: () => undefined };
@@ -137,19 +137,19 @@ function entryOf<T>(route: HttpRoute, data: T): Entry<T> {
 }
 
 /**
- * Fills in each entry's `hidden` list. Routes are ordered by pattern length, so an unprotected "/(.*)" comes before a
+ * Fills in each entry's `shadowedEntries` list. Routes are ordered by pattern length, so an unprotected "/(.*)" comes before a
  * protected "/api" and would otherwise bypass its access control.
  */
-function recordHiddenRoutes<T>(entries: readonly Entry<T>[]): void {
+function recordShadowedRoutes<T>(entries: readonly Entry<T>[]): void {
   const literals = entries.map(({ route: { path } }) =>
     // A single dot, as in "/.env", is almost always meant literally.
     path.type === "regex" ? literalPrefix(path.value.replace(/(?<!\\)\.(?![*+?{])/g, "\\.")) : path.value,
   );
-  for (const [at, { route, hidden }] of entries.entries()) {
+  for (const [at, { route, shadowedEntries }] of entries.entries()) {
     const literal = literals[at] ?? "";
     if (literal === route.path.value) continue;
     const isHidden = (otherIndex: number) =>
       otherIndex > at && (literals[otherIndex]?.length ?? 0) > Math.max(1, literal.length);
-    hidden.push(...entries.filter((_, otherIndex) => isHidden(otherIndex)));
+    shadowedEntries.push(...entries.filter((_, otherIndex) => isHidden(otherIndex)));
   }
 }

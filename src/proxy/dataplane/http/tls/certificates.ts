@@ -75,7 +75,7 @@ export class Certificates {
     return this.#byId.get(id);
   }
 
-  for(serverName: string): KeyPair {
+  forServerName(serverName: string): KeyPair {
     const exact = this.#exact.get(serverName);
     if (exact !== undefined) return exact;
     const dot = serverName.indexOf(".");

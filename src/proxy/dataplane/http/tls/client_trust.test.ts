@@ -12,7 +12,7 @@ const route = (ca: string, extra: { readonly inHandshake?: true } = {}): HttpRou
 });
 const trustsOf = (routes: readonly HttpRoute[], previous?: ClientTrusts) =>
   new ClientTrusts([{ port: 443, tls: true, hosts: [{ name: "", routes }] }], previous);
-const trustOf = (...routes: HttpRoute[]) => trustsOf(routes).for("app.test");
+const trustOf = (...routes: HttpRoute[]) => trustsOf(routes).forServerName("app.test");
 
 test("the handshake advertises each CA once, and advertises no CAs if they are too large in total", () => {
   expect(trustOf(route("a"), route("b"), route("a"))?.advertisedCas).toBe("ab");
@@ -28,6 +28,8 @@ test("invalid clients are disconnected only if every route requires the same CA"
 
 test("reuses the trust object of unchanged CAs, so that the TLS context is reused", () => {
   const before = trustsOf([route("a"), route("b")]);
-  expect(trustsOf([route("a"), route("b")], before).for("app.test")).toBe(before.for("app.test"));
-  expect(trustsOf([route("a"), route("c")], before).for("app.test")).not.toBe(before.for("app.test"));
+  expect(trustsOf([route("a"), route("b")], before).forServerName("app.test")).toBe(before.forServerName("app.test"));
+  expect(trustsOf([route("a"), route("c")], before).forServerName("app.test")).not.toBe(
+    before.forServerName("app.test"),
+  );
 });

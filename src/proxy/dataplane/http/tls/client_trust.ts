@@ -40,7 +40,7 @@ export class ClientTrusts {
     this.#multiLabelSuffixes.sort((a, b) => b.length - a.length);
   }
 
-  for(serverName: string): ClientTrust | undefined {
+  forServerName(serverName: string): ClientTrust | undefined {
     if (this.#trustsByKey.size === 0) return undefined;
     const name = [serverName, serverName.replace(/^[^.]+/, "*")].find((candidate) => this.#hosts.has(candidate));
     const suffix = this.#multiLabelSuffixes.find((candidate) => serverName.endsWith(candidate));

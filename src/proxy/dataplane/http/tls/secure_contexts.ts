@@ -13,7 +13,7 @@ const noTrust = {};
 export class SecureContexts {
   readonly #contexts = new WeakMap<KeyPair, WeakMap<object, SecureContext>>();
 
-  of({ pair, clientTrust }: TlsHost): SecureContext {
+  forHost({ pair, clientTrust }: TlsHost): SecureContext {
     const byTrust = this.#contexts.get(pair) ?? new WeakMap<object, SecureContext>();
     this.#contexts.set(pair, byTrust);
     const cached = byTrust.get(clientTrust ?? noTrust);

@@ -85,7 +85,7 @@ class BunWire implements AcceptedWire {
 
   startTls(initialData: Uint8Array, onSecured: () => void, { offersHttp } = { offersHttp: true }): void {
     if (this.tls === undefined || this.#isClosed) return;
-    this.tls.secured = onSecured;
+    this.tls.onSecured = onSecured;
     this.tls.offersHttp = offersHttp;
     this.tls.upgrade?.(this, initialData, offersHttp);
   }
@@ -240,7 +240,7 @@ interface ServerTls {
   readonly upgrade: ((wire: BunWire, initialData: Uint8Array, offersHttp: boolean) => void) | undefined;
   readonly tlsHost: (serverName: string) => TlsHost;
   /** Called once, when the handshake has succeeded. */
-  secured?: () => void;
+  onSecured?: () => void;
   offersHttp?: boolean;
   serverName?: string;
   /** Set if the handshake requested a client certificate. */
@@ -339,15 +339,15 @@ function serverTls(tlsHost: (serverName: string) => TlsHost) {
     serverName(_server: unknown, name: unknown, socket: Socket<BunWire> | undefined) {
       const serverName = typeof name === "string" ? name.toLowerCase() : "";
       const tls = socket?.data?.tls;
-      return contexts.of(socket && tls ? selectHost(socket, tls, serverName) : tlsHost(serverName)).context;
+      return contexts.forHost(socket && tls ? selectHost(socket, tls, serverName) : tlsHost(serverName)).context;
     },
     handshake(socket: Socket<BunWire>, succeeded: boolean) {
       const { data: wire } = socket;
       const { tls } = wire;
-      const secured = tls?.secured;
+      const secured = tls?.onSecured;
       if (!succeeded || tls === undefined) return void socket.terminate();
       if (secured === undefined) return;
-      delete tls.secured;
+      delete tls.onSecured;
       wire.protocol = socket.alpnProtocol || "";
       dispatch(wire, () => {
         if (tls.trust !== undefined) tls.chain = peerChainOf(socket);
@@ -357,7 +357,7 @@ function serverTls(tlsHost: (serverName: string) => TlsHost) {
       });
     },
   };
-  const secureContext = contexts.of({ pair: tlsHost("").pair, clientTrust: undefined }).context;
+  const secureContext = contexts.forHost({ pair: tlsHost("").pair, clientTrust: undefined }).context;
   // Safe cast: Bun accepts the native context of node:tls, although its types omit it.
   const tls = { secureContext, ALPNProtocols: protocolList(["h2", "http/1.1"]) } as TLSOptions;
   return { tls, withoutAlpn: { secureContext } as TLSOptions, socket };

@@ -165,7 +165,8 @@ function createHandshake(tlsHost: (serverName: string) => TlsHost, offersHttp: b
       key,
       minVersion: "TLSv1.2",
       ...(offersHttp && { ALPNProtocols: ["h2", "http/1.1"] }),
-      SNICallback: (name, done) => done(null, contexts.of({ ...tlsHost(name.toLowerCase()), clientTrust: undefined })),
+      SNICallback: (name, done) =>
+        done(null, contexts.forHost({ ...tlsHost(name.toLowerCase()), clientTrust: undefined })),
     },
     (socket) => {
       const onSecured = pending.get(keyOf(socket));

@@ -26,7 +26,7 @@ export function affinityOf(backend: LiveBackend, context: RequestContext, nowMs:
       withCookie: (headers, endpoint) =>
         endpoint === undefined || endpoint === pinnedEndpoint
           ? headers
-          : [...headers, "set-cookie", setCookie(affinityCookie, endpoint.token, context, nowMs())],
+          : [...headers, "set-cookie", setCookie(affinityCookie, endpoint.affinityToken, context, nowMs())],
     };
   }
   if (hashBy === undefined) return undefined;
@@ -37,7 +37,7 @@ export function affinityOf(backend: LiveBackend, context: RequestContext, nowMs:
 /** The endpoint of `backend` that the request's affinity cookie names. */
 export function cookieEndpoint({ state, balancer }: LiveBackend, headers: Headers): Endpoint | undefined {
   const value = state.affinityCookie && cookieValue(headers, state.affinityCookie.name);
-  return value === undefined ? undefined : balancer.endpoints.find(({ token }) => token === value);
+  return value === undefined ? undefined : balancer.endpoints.find(({ affinityToken }) => affinityToken === value);
 }
 
 function setCookie(cookie: AffinityCookie, value: string, { client, request }: RequestContext, nowMs: number): string {
@@ -72,7 +72,7 @@ function highestScoring(
   let best: Endpoint | undefined;
   let bestScore = -1;
   for (const endpoint of endpoints) {
-    const score = fnv1a(endpoint.token, key);
+    const score = fnv1a(endpoint.affinityToken, key);
     if (score > bestScore && !tried?.has(endpoint)) [best, bestScore] = [endpoint, score];
   }
   return best;

@@ -46,8 +46,8 @@ export class Http1Endpoint implements StreamEvents, UpstreamRequest, BodySink {
   /** When the connection became idle, on its owner's clock. */
   idleSinceMs = 0;
   readonly #owner: Http1EndpointOwner;
-  readonly #head = new HeadReader();
-  readonly #body = new BodyReader();
+  readonly #headReader = new HeadReader();
+  readonly #bodyReader = new BodyReader();
   /** The event handler of the request in flight. */
   #events: UpstreamEvents | undefined;
   #method = "";
@@ -110,7 +110,7 @@ export class Http1Endpoint implements StreamEvents, UpstreamRequest, BodySink {
     this.#isRequestSent = true;
   }
 
-  readResponse(shouldRead: boolean): void {
+  setReadingResponse(shouldRead: boolean): void {
     if (this.#isPaused === !shouldRead) return;
     this.#isPaused = !shouldRead;
     if (shouldRead) this.wire.resume();
@@ -142,7 +142,7 @@ export class Http1Endpoint implements StreamEvents, UpstreamRequest, BodySink {
   }
 
   ended(): void {
-    if (this.#body.endsByClose()) {
+    if (this.#bodyReader.endsByClose()) {
       this.#isKeepAlive = false;
       this.bodyEnded(undefined);
       this.#finishResponse();
@@ -161,12 +161,12 @@ export class Http1Endpoint implements StreamEvents, UpstreamRequest, BodySink {
     const events = this.#events;
     let at = 0;
     while (at < chunk.length && events !== undefined && this.#events === events && !this.#isResponseComplete) {
-      if (this.#body.isReading) {
-        at = this.#body.read(chunk, at, this);
+      if (this.#bodyReader.isReading) {
+        at = this.#bodyReader.read(chunk, at, this);
         continue;
       }
-      at = this.#head.read(chunk, at);
-      const text = this.#head.take();
+      at = this.#headReader.read(chunk, at);
+      const text = this.#headReader.take();
       if (text === undefined) return;
       const head = this.#parse(text);
       if (head.status === 101) {
@@ -178,7 +178,7 @@ export class Http1Endpoint implements StreamEvents, UpstreamRequest, BodySink {
         continue;
       }
       this.#isKeepAlive = head.isKeepAlive;
-      this.#body.begin(head.length);
+      this.#bodyReader.begin(head.length);
       events.responseStarted(head.status, head.headers, head.length, head.spellings);
       if (head.length === 0) this.bodyEnded(undefined);
     }
@@ -224,7 +224,7 @@ export class Http1Endpoint implements StreamEvents, UpstreamRequest, BodySink {
     this.#isResponseComplete = false;
     this.#events = undefined;
     // Reading may still be paused if the response ended while the client was slow.
-    this.readResponse(true);
+    this.setReadingResponse(true);
     // Return the connection to the pool first, so that the client's next request can use it. It is not reusable if the
     // response arrived before the request was complete.
     if (this.#isKeepAlive && this.#isRequestSent && !this.#isClosed && this.wire.unwrittenBytes === 0)

@@ -40,14 +40,20 @@ export class Http2Endpoint implements Http2ConnectionOwner {
     this.#onLost = onLost;
     this.#scheme = scheme;
     const bytes = new WireBytes(wire);
-    const options = { ...limits, isPaced: true, maxHeaderListBytes: maxHeadBytes, defer: afterEvents, monotonicMs };
+    const options = {
+      ...limits,
+      usesManualFlowControl: true,
+      maxHeaderListBytes: maxHeadBytes,
+      defer: afterEvents,
+      monotonicMs,
+    };
     this.http2 = new Http2Connection(bytes, { ...options, role: "client" }, this);
     bytes.attach(this.http2, () => onLost(this));
     wire.keepAlive();
   }
 
   /** Whether the connection can take another request. */
-  get canTake(): boolean {
+  get canAcceptRequest(): boolean {
     return this.http2.acceptsStreams && this.http2.hasStreamCapacity;
   }
 
@@ -57,7 +63,7 @@ export class Http2Endpoint implements Http2ConnectionOwner {
 
   /** Closes the connection after the requests in flight have finished. */
   drain(): void {
-    this.http2.leave("not needed any more");
+    this.http2.closeGracefully("not needed any more");
   }
 
   opened(): StreamOwner {
@@ -109,7 +115,7 @@ class Http2Call implements StreamOwner, UpstreamRequest {
     this.#http2.finish(this.#stream, trailers === undefined ? "end" : encodeHeaderList(trailers));
   }
 
-  readResponse(shouldRead: boolean): void {
+  setReadingResponse(shouldRead: boolean): void {
     this.#isPaused = !shouldRead;
     if (shouldRead) this.#acknowledgeData();
   }

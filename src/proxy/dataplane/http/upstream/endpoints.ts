@@ -44,7 +44,7 @@ const sweepIntervalMs = 10_000;
 /** How to reach an endpoint. */
 interface EndpointTarget extends EndpointAddress, Pick<HttpBackend, "protocol" | "tls"> {
   /** Whether `address` is a DNS name rather than an IP address. */
-  readonly isNamed: boolean;
+  readonly isDnsName: boolean;
 }
 
 /** One endpoint with one protocol, and its connection pool. */
@@ -53,7 +53,7 @@ export class Endpoint implements EndpointAddress, Http1EndpointOwner {
   readonly port: number;
   readonly protocol: EndpointProtocol;
   /** Whether the endpoint is still configured. If false, it gets no new requests and pools no connections. */
-  isPresent = true;
+  isConfigured = true;
   readonly #target: EndpointTarget;
   readonly #options: EndpointOptions;
   readonly #onIdle: () => void;
@@ -64,9 +64,9 @@ export class Endpoint implements EndpointAddress, Http1EndpointOwner {
   /** The requests that wait for a new HTTP/2 connection. */
   #http2Waiters: EndpointOutcome[] | undefined;
   #http2Attempt: { cancel(): void } | undefined;
-  #token: string | undefined;
+  #affinityToken: string | undefined;
   /** For a DNS name, the index of the resolved address to try next. It stays on an address that works. */
-  #nextAddress = 0;
+  #nextAddressIndex = 0;
   /** The IP addresses that this endpoint has connected to. */
   readonly #dialedAddresses = new Set<string>();
 
@@ -80,13 +80,13 @@ export class Endpoint implements EndpointAddress, Http1EndpointOwner {
   }
 
   /** Identifies the endpoint in an affinity cookie without revealing its address. */
-  get token(): string {
-    this.#token ??= createHash("sha256").update(`${this.address}:${this.port}`).digest("hex").slice(0, 32);
-    return this.#token;
+  get affinityToken(): string {
+    this.#affinityToken ??= createHash("sha256").update(`${this.address}:${this.port}`).digest("hex").slice(0, 32);
+    return this.#affinityToken;
   }
 
   /** Returns a pooled connection, if there is a suitable one. */
-  take(canResend: boolean): EndpointConnection | undefined {
+  takePooledConnection(canResend: boolean): EndpointConnection | undefined {
     if (this.#isHttp2) return this.#takeHttp2();
     const last = this.#idleConnections.at(-1);
     if (last === undefined) return undefined;
@@ -105,7 +105,7 @@ export class Endpoint implements EndpointAddress, Http1EndpointOwner {
   }
 
   #takeHttp2(): Http2Endpoint | undefined {
-    const connection = this.#http2Connections.find(({ canTake }) => canTake);
+    const connection = this.#http2Connections.find(({ canAcceptRequest }) => canAcceptRequest);
     if (connection !== undefined) connection.lastUsedMs = this.#options.clock.monotonicMs();
     return connection;
   }
@@ -121,16 +121,16 @@ export class Endpoint implements EndpointAddress, Http1EndpointOwner {
 
   /** Opens a raw connection, without an HTTP protocol on it. */
   open(outcome: WireOutcome): { cancel(): void } {
-    if (!this.#target.isNamed) return this.#dial(this.address, outcome);
+    if (!this.#target.isDnsName) return this.#dial(this.address, outcome);
     let attempt: { cancel(): void } | undefined;
     let isCancelled = false;
     const tryNext = (addresses: readonly string[], remaining: number, error: Error) => {
       if (isCancelled) return;
       if (remaining === 0) return outcome.failed(error);
-      const index = this.#nextAddress++;
+      const index = this.#nextAddressIndex++;
       attempt = this.#dial(addresses[index % addresses.length] ?? "", {
         opened: (wire) => {
-          this.#nextAddress = index;
+          this.#nextAddressIndex = index;
           outcome.opened(wire);
         },
         failed: (error) => tryNext(addresses, remaining - 1, error),
@@ -149,7 +149,12 @@ export class Endpoint implements EndpointAddress, Http1EndpointOwner {
   }
 
   #dial(address: string, outcome: WireOutcome): { cancel(): void } {
-    const { port, protocol, isNamed, tls: { serverName = isNamed ? this.address : "", verify } = {} } = this.#target;
+    const {
+      port,
+      protocol,
+      isDnsName,
+      tls: { serverName = isDnsName ? this.address : "", verify } = {},
+    } = this.#target;
     if (this.#options.isRestricted(address, port)) {
       const error = new Error(`${address}:${port} forwards to pods with a NetworkPolicy: use their Service's name`);
       return this.#options.clock.schedule(0, () => outcome.failed(error));
@@ -196,9 +201,9 @@ export class Endpoint implements EndpointAddress, Http1EndpointOwner {
           onLost,
         );
         connection.lastUsedMs = clock.monotonicMs();
-        if (this.isPresent) this.#http2Connections.push(connection);
+        if (this.isConfigured) this.#http2Connections.push(connection);
         settle((waiter) => waiter.connected(connection));
-        if (!this.isPresent) connection.drain();
+        if (!this.isConfigured) connection.drain();
         else this.#onIdle();
       },
       failed: (error) => settle((waiter) => waiter.refused(error.message)),
@@ -207,7 +212,7 @@ export class Endpoint implements EndpointAddress, Http1EndpointOwner {
   }
 
   connectionIdle(connection: Http1Endpoint): void {
-    if (!this.isPresent || this.#idleConnections.length >= maxIdleConnections) {
+    if (!this.isConfigured || this.#idleConnections.length >= maxIdleConnections) {
       connection.close();
       return;
     }
@@ -227,12 +232,12 @@ export class Endpoint implements EndpointAddress, Http1EndpointOwner {
     while ((this.#idleConnections[0]?.idleSinceMs ?? Number.POSITIVE_INFINITY) < idleCutoffMs)
       this.#idleConnections.shift()?.close();
     for (const connection of [...this.#http2Connections])
-      if (connection.http2.size === 0 && connection.lastUsedMs < idleCutoffMs) connection.drain();
+      if (connection.http2.streamCount === 0 && connection.lastUsedMs < idleCutoffMs) connection.drain();
     return this.#idleConnections.length + this.#http2Connections.length > 0;
   }
 
   remove(): void {
-    this.isPresent = false;
+    this.isConfigured = false;
     for (const connection of this.#idleConnections.splice(0)) connection.close();
     for (const connection of this.#http2Connections.splice(0)) connection.drain();
   }
@@ -255,7 +260,7 @@ export class Endpoints {
   /** The endpoints of a backend, for a state that is being prepared. */
   acquireAll({ endpoints, dnsName, protocol, tls }: HttpBackend): Endpoint[] {
     const addresses = dnsName === undefined ? endpoints : [{ address: dnsName.name, port: dnsName.port }];
-    const commonFields = { protocol, isNamed: dnsName !== undefined, ...(tls === undefined ? {} : { tls }) };
+    const commonFields = { protocol, isDnsName: dnsName !== undefined, ...(tls === undefined ? {} : { tls }) };
     return addresses.map(({ address, port }) => this.#acquire({ address, port, ...commonFields }));
   }
 

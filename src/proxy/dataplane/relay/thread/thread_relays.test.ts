@@ -24,7 +24,7 @@ async function start(entry = "../../../../main.ts", budget = new SharedBudget(10
     entry: join(import.meta.dirname, entry),
     clock: realClock,
     budget,
-    failed,
+    onFailure: failed,
   });
   cleanUps.push(() => relays.end());
   return { relays, failures };
@@ -64,7 +64,7 @@ test("both threads share one connection limit", async () => {
   budget.open += 2;
   expect(await roundTrip(port)).toBe("x");
   expect(await roundTrip(port)).toMatch(/ECONNRESET|EPIPE/);
-  expect([budget.sums, budget.limit]).toEqual([{ open: 3, refused: 1 }, 2]);
+  expect([budget.totals, budget.limit]).toEqual([{ open: 3, refused: 1 }, 2]);
   budget.open--;
   expect(await roundTrip(port)).toBe("x");
 });

@@ -17,7 +17,7 @@ export interface ThreadOptions {
   readonly clock: Clock;
   readonly budget: SharedBudget;
   /** Called if the thread dies after it has started. Its sockets are then orphaned, so the process must exit. */
-  readonly failed: (error: Error) => void;
+  readonly onFailure: (error: Error) => void;
 }
 
 export class ThreadRelays implements TcpRelays {
@@ -26,7 +26,7 @@ export class ThreadRelays implements TcpRelays {
   readonly #wakeFd = system.eventfd(0, abi.EFD_NONBLOCK | abi.EFD_CLOEXEC);
   readonly #pendingResponses: PromiseWithResolvers<number>[] = [];
   #nextRelayId = 0;
-  #onFailure: ThreadOptions["failed"] | undefined;
+  #onFailure: ThreadOptions["onFailure"] | undefined;
   #exitError: Error | undefined;
 
   /** Starts the thread, and resolves when it accepts commands. */
@@ -34,11 +34,11 @@ export class ThreadRelays implements TcpRelays {
     const relays = new ThreadRelays(options);
     // Use "abort" as a ping. A new thread has no connections to abort, and its response shows that it is ready.
     await relays.#request({ type: "abort" });
-    relays.#onFailure = options.failed;
+    relays.#onFailure = options.onFailure;
     return relays;
   }
 
-  private constructor({ entry, clock, budget: { total, counts } }: ThreadOptions) {
+  private constructor({ entry, clock, budget: { totalLimit, counts } }: ThreadOptions) {
     if (this.#wakeFd < 0) throw lastError("create an eventfd");
     this.#clock = clock;
     const { port1, port2 } = new MessageChannel();
@@ -48,7 +48,7 @@ export class ThreadRelays implements TcpRelays {
       if ("error" in response) pending?.reject(new Error(response.error));
       else pending?.resolve(response.value);
     });
-    const workerData: ThreadSetup = { port: port2, wakeFd: this.#wakeFd, budget: { limit: total, counts } };
+    const workerData: ThreadSetup = { port: port2, wakeFd: this.#wakeFd, budget: { limit: totalLimit, counts } };
     // Without Bun's `smol` option, the thread would accumulate 32 MB of garbage before the first collection.
     const options = { argv: ["relay-thread"], workerData, transferList: [port2], smol: true };
     const worker = new Worker(entry, options);

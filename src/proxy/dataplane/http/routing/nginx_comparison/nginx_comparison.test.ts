@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, expect, test } from "bun:test";
 import fc from "fast-check";
 import { IngressBench, nginxIngress, type TestRequest, type TestResponse } from "../ingress_bench.test_support.ts";
-import { encodePath, normalPath, pathOf, percentDecoded } from "../request_path.ts";
+import { encodePath, normalisePath, pathOf, percentDecoded } from "../request_path.ts";
 import { request, services, sites } from "./generators.test_support.ts";
 import { nginxBinary, type Site, usesRegex, withNginx } from "./nginx.test_support.ts";
 
@@ -110,7 +110,7 @@ test.skipIf(nginxBinary === undefined)(
               const testCase = {
                 sites,
                 request,
-                path: normalPath(pathOf(request.target)),
+                path: normalisePath(pathOf(request.target)),
                 ours: wherry,
                 theirs: nginx,
               };
