@@ -1,6 +1,6 @@
 /** Hides secret values in logs. */
 export class SecretMasker {
-  /** Longest first, so that a secret that contains another is masked completely. */
+  /** The lines of all secrets, longest first, so that a secret that contains another is masked completely. */
   readonly #lines: readonly string[];
 
   /**

@@ -36,8 +36,8 @@ export interface ProxyControllerOptions extends RuleOptions {
   /** The settings of the ingress proxy. If absent, the defaults apply. */
   readonly httpSettings?: HttpSettings;
   /**
-   * If true, the proxy's first state is not sent until `setRestrictedPods` is called, because a state sent earlier would bypass
-   * NetworkPolicies.
+   * If true, the proxy's first state is not sent until `setRestrictedPods` is called, because a state sent earlier
+   * would bypass NetworkPolicies.
    */
   readonly hasNetworkPolicies?: boolean;
   /** The TCP ports on which this server listens. Pods cannot use them as host ports. */

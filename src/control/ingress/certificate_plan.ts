@@ -87,7 +87,7 @@ const takeOverBeforeMs = 22 * dayMs;
 
 export type SecretState =
   /**
-   * Wherry must not write the Secret. `reason` gives the reason, such as "is immutable", and follows the Secret's name in
+   * Wherry must not write the Secret. `reason` is a phrase, such as "is immutable", that follows the Secret's name in
    * messages.
    */
   | { readonly owner: "other"; readonly reason: string }

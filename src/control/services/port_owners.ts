@@ -118,7 +118,7 @@ export class PortOwners {
     return `${first.isNodePort ? "the node port of " : ""}${describeHolder("Service", first.service.metadata, service)}`;
   }
 
-  /** Records that the Service holds the port. Does nothing if the port has another holder. */
+  /** Grants the port to the Service. Does nothing if the port has another holder. */
   grantIfFree(service: ObservedService, address: string | undefined, port: string): void {
     if (this.holds(service, address, port) || this.holderOf(service, address, port) !== undefined) return;
     this.#add(port, { service, address });

@@ -55,7 +55,10 @@ export class StateSizes {
     return bytes;
   }
 
-  /** Lists what a route uses but does not contain: large PEM texts, and the IDs of backend client certificates. */
+  /**
+   * Lists the values that a route uses but does not contain: large PEM texts, and the IDs of backend client
+   * certificates.
+   */
   sharedValuesOf({ filters = [], backends }: Routing): string[] {
     const sharedByBackend = ({ tls, filters = [] }: HttpBackend): string[] => [
       ...(tls?.clientCertificate === undefined ? [] : [tls.clientCertificate]),

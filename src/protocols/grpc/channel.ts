@@ -251,8 +251,8 @@ class ClientConnection implements Http2ConnectionOwner {
   lastOkTrailers: HeaderList | undefined;
   readonly #endpoint: Endpoint;
   /**
-   * `onReady` is called when the server's first SETTINGS frame arrives. `onConnectFailed` is called if the connection closes
-   * before that.
+   * `onReady` is called when the server's first SETTINGS frame arrives. `onConnectFailed` is called if the connection
+   * closes before that.
    */
   readonly #callbacks: { onReady(): void; onConnectFailed(reason: string): void };
   readonly #headerBlocks = new Map<string, Uint8Array>();

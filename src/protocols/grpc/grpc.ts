@@ -156,7 +156,8 @@ export interface GrpcServer {
   /** The TCP port that the server listens on, or 0 for a Unix socket. */
   readonly port: number;
   /**
-   * Sets the TLS configuration for new connections, and closes the connections of clients that `isClientAllowed` now rejects.
+   * Sets the TLS configuration for new connections, and closes the connections of clients that `isClientAllowed` now
+   * rejects.
    */
   setTls(tls: GrpcServerTls): void;
   /**

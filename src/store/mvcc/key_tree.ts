@@ -60,7 +60,7 @@ export class KeyTree<V> {
   readonly #isLive: (value: V) => boolean;
   #root: Node<V> = { names: [], values: [], liveCount: 0, children: undefined };
   #size = 0;
-  // The position that `locate` found.
+  // The position that the last call of `locate` found.
   #leaf: Leaf<V> | undefined;
   #leafIndex = 0;
   #found = false;

@@ -51,8 +51,8 @@ const maxCheckpointsPerCheck = 1000;
 
 /**
  * The lease table. The leases and their keys are replicated state, so only the state machine calls `grant`, `revoke`,
- * `checkpoint`, `moveKey` and `restore`. The leader times the leases on its monotonic clock and proposes their revocation.
- * A new leader gives each lease its full TTL, or the time remaining at its last checkpoint.
+ * `checkpoint`, `moveKey` and `restore`. The leader times the leases on its monotonic clock and proposes their
+ * revocation. A new leader gives each lease its full TTL, or the time remaining at its last checkpoint.
  */
 export class Leases implements LeaseLookup {
   readonly #clock: Clock;

@@ -52,7 +52,10 @@ export class Admission {
     this.#outstandingBytes = 0;
   }
 
-  /** Resolves when there is space for `cost` bytes. The caller must use the space immediately or not at all. */
+  /**
+   * Resolves when there is space for `cost` bytes. The space is not reserved, so the caller must use it immediately or
+   * not at all.
+   */
   async waitForSpace(cost: number): Promise<void> {
     await this.#admit(cost);
     // Release the reservation, which only kept other callers from taking the space during the await. The store may have

@@ -44,8 +44,8 @@ export interface JobPlan {
   /** Pods to delete because the Job's outcome is decided. */
   readonly terminate: readonly ObservedPod[];
   /**
-   * Pods to delete without counting them, because the Job was suspended or scaled down. Their tracking finalizer is
-   * removed first.
+   * Pods to delete without counting them as failures, because the Job was suspended or scaled down. Their tracking
+   * finalizer is removed first.
    */
   readonly deleteUncounted: readonly ObservedPod[];
   /**

@@ -97,7 +97,7 @@ export class UnrepliedConnections {
           this.#netlink.request(deleteRequest(flow));
       }
     } catch {
-      // The entries then expire after their timeout.
+      // If the deletion fails, the entries expire after their timeout.
     }
   }
 }

@@ -255,8 +255,8 @@ class EtcdStore implements Store {
   // Status
 
   /**
-   * Returns the status of the connected etcd member. All fields except the revision can be up to `statusIntervalMs` old.
-   * `term` and `isLeader` describe the election among Wherry servers (election.ts), not etcd's Raft state.
+   * Returns the status of the connected etcd member. All fields except the revision can be up to `statusIntervalMs`
+   * old. `term` and `isLeader` describe the election among Wherry servers (election.ts), not etcd's Raft state.
    */
   status(): StoreStatus {
     const { revision, clusterId, memberId } = this.#client;

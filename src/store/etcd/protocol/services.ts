@@ -1,6 +1,7 @@
 /**
  * The methods of etcd v3's rpc.proto (without Auth), v3lock.proto, v3election.proto and grpc.health.v1. The server and
- * the client share this table. `httpPaths` is a method's path in the JSON gateway (google.api.http in the .proto files).
+ * the client share this table. `httpPaths` lists a method's paths in the JSON gateway (google.api.http in the .proto
+ * files).
  */
 
 import type { Message } from "../../../protocols/protobuf/schema.ts";

@@ -33,7 +33,7 @@ interface Entry<T> {
   readonly data: T;
   readonly matchPath: Pattern;
   readonly conditions: readonly Condition[];
-  /** Later routes with a longer literal path, which this route's regular expression can hide. */
+  /** Later routes with a longer literal path, which this route's regular expression can shadow. */
   readonly shadowedEntries: Entry<T>[];
 }
 
@@ -137,8 +137,8 @@ function entryOf<T>(route: HttpRoute, data: T): Entry<T> {
 }
 
 /**
- * Fills in each entry's `shadowedEntries` list. Routes are ordered by pattern length, so an unprotected "/(.*)" comes before a
- * protected "/api" and would otherwise bypass its access control.
+ * Fills in each entry's `shadowedEntries` list. Routes are ordered by pattern length, so an unprotected "/(.*)" comes
+ * before a protected "/api" and would otherwise bypass its access control.
  */
 function recordShadowedRoutes<T>(entries: readonly Entry<T>[]): void {
   const literals = entries.map(({ route: { path } }) =>

@@ -27,7 +27,7 @@ export class KeyPairs {
     return pair;
   }
 
-  /** Drops the pairs that were not acquired since the last commit. */
+  /** Drops the pairs that were not acquired since the previous call of this method. */
   commit(): void {
     this.#currentPairs = this.#nextPairs;
     this.#nextPairs = new Map();
