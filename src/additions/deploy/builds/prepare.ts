@@ -18,7 +18,7 @@ export const servicePrefix = "service:";
 
 const invalid = (message: string) => buildFailed("InvalidContext", message);
 
-/** Returns the build's first context that is a URL, such as a Git repository. The cluster does not download contexts. */
+/** Returns the first context that is a URL, such as a Git repository. The cluster does not download contexts. */
 export function remoteContextOf({ build }: Pick<ServiceBuild, "build">): string | undefined {
   const additional = Object.values(build.additional_contexts ?? {}).filter(
     (source) => !source.startsWith(imagePrefix) && !source.startsWith(servicePrefix),
