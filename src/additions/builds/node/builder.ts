@@ -33,7 +33,7 @@ export interface Builder {
   loadImage(archive: AsyncIterable<Uint8Array>): Promise<void>;
   /** Runs BuildKit. Returns undefined if the build fails; the output then has the reason. */
   build(spec: BuildSpec, onOutput: (bytes: Uint8Array) => void): Promise<BuildResult | undefined>;
-  /** Exports the image of the last `build`. */
+  /** Exports the image of the last `build`. The caller must verify the archive. */
   saveResult(): Promise<AsyncIterable<Uint8Array>>;
   /** Deletes the result, the copies of the context, and the least recently used cache entries above `keepBytes`. */
   prune(keepBytes: number): Promise<void>;

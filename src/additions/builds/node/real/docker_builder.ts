@@ -43,6 +43,8 @@ const hostPaths = [
 const requiredPrograms = ["dockerd", "containerd", "runc", "nft", "tar", "ionice"];
 const maxProcesses = 4096;
 const daemonPollMs = 50;
+/** The daemon copies the entire image before it responds, with the lowest CPU and I/O weights. */
+const exportTimeoutMs = 3_600_000;
 const maxErrorLength = 2000;
 
 const DaemonInfo = z.object({
@@ -219,7 +221,8 @@ class DockerBuilder implements Builder {
   }
 
   saveResult(): Promise<AsyncIterable<Uint8Array>> {
-    return new DockerImages(this.#daemon).save(resultTag, this.#removalController.signal);
+    const limits = { signal: this.#removalController.signal, timeoutMs: exportTimeoutMs };
+    return this.#daemon.stream("GET", `/images/${resultTag}/get`, limits);
   }
 
   async prune(keepBytes: number): Promise<void> {
