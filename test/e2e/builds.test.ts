@@ -272,8 +272,12 @@ echo "= OOM score: $(cat /proc/self/oom_score_adj)"`,
     expect({ code, stderr }).toMatchObject({ code: 0, stderr: expect.stringContaining("configs: []") });
     for (const text of [registryPassword, "***"]) expect(stderr).not.toContain(text);
     expect(await docker(server, "inspect", "-f", "{{.Config.Labels.team}}", stdout.trim())).toBe("a, b\n");
-    const foreign = await build("private", lines, "-n", "tenant");
-    expect(foreign.stderr).toMatch(/error: Dockerfile line 1: cannot get the base image.*imagePullSecrets/);
+  });
+
+  test("queries the registry with --pull, and has no login of another namespace", async () => {
+    await docker(agent, "tag", "busybox:1.36", `${registry}/local:1`);
+    const { stderr } = await build("private", [`FROM ${registry}/local:1`], "--pull", "-n", "tenant");
+    expect(stderr).toMatch(/error: Dockerfile line 1: cannot get the base image.*imagePullSecrets/);
   });
 
   test("reports the line of a Dockerfile error", async () => {

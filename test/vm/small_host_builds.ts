@@ -1,5 +1,5 @@
 /** Runs builds beside an app on a host with 1 GB: `bun run small-host-builds --help`. Requires dist/wherry. */
-import { deepEqual, equal, match, notEqual, ok } from "node:assert/strict";
+import { equal, match, notEqual, ok } from "node:assert/strict";
 import { parseArgs } from "node:util";
 import { untilOutputMatches } from "./checks/check.ts";
 import { installNode, until } from "./node_on_vm.ts";
@@ -38,7 +38,9 @@ const runningProcesses = () =>
 async function build(page: string, instruction: string): Promise<string> {
   await vm.run(`mkdir -p shop && echo ${page} >shop/index.html && touch -d @0 shop/index.html`);
   await vm.put("shop/Dockerfile", `FROM busybox:1.36\nCOPY index.html /www/\n${instruction}\n`);
-  return (await vm.run("wherry build shop --key shop 2>&1 | tee -a builds.log | tail -n 1")).trim();
+  // The emulated CLI takes many seconds to start. With an SSH session's CPU weight, it would starve the app meanwhile.
+  const cli = "systemd-run --quiet --scope -p CPUWeight=1 wherry";
+  return (await vm.run(`${cli} build shop --key shop 2>&1 | tee -a builds.log | tail -n 1`)).trim();
 }
 
 async function buildShop(page: string): Promise<string> {
@@ -81,6 +83,28 @@ async function allocateWithoutEnd(): Promise<void> {
   report(error);
 }
 
+/** Sends a request each second. The returned function checks that all requests so far succeeded, with no restart. */
+async function startLoad(): Promise<() => Promise<void>> {
+  const before = await runningProcesses();
+  const seconds: number[] = [];
+  let failures = 0;
+  const format = "%{stderr}%{http_code} %{time_total} %{errormsg}\\n";
+  vm.follow(`${curl} --rate 1/s -o /dev/null -w '${format}' '${shopUrl}?[1-100000]' 2>&1`, (line) => {
+    seconds.push(Number(line.split(" ")[1]));
+    if (/^200 \S+ $/.test(line)) return;
+    failures++;
+    report(`a request failed: ${line}`);
+  });
+  return async () => {
+    const count = seconds.length;
+    await until("the request in flight", async () => seconds.length > count);
+    equal(await builders(), "");
+    equal(await runningProcesses(), before);
+    report(`no pod restarted; ${failures} of ${seconds.length} requests failed; slowest: ${Math.max(...seconds)} s`);
+    equal(failures, 0);
+  };
+}
+
 try {
   match(await vm.run("docker info -f '{{.CgroupDriver}} {{.CgroupVersion}}'"), /^systemd 2$/m);
   await installNode(vm, {}, { appliesFixes: true });
@@ -89,18 +113,11 @@ try {
   await deployShop(image);
   report("the app was built, and responds");
 
-  const before = await runningProcesses();
-  const statuses: string[] = [];
-  const load = `${curl} --rate 2/s -o /dev/null -w '%{stderr}%{http_code}\\n' '${shopUrl}?[1-100000]' 2>&1`;
-  vm.follow(load, (status) => statuses.push(status));
+  const expectUndisturbed = await startLoad();
   await allocateWithoutEnd();
+  await expectUndisturbed();
   await spinAndCancel(image);
-  const count = statuses.length;
-  await until("the request in flight", async () => statuses.length > count);
-  deepEqual([...new Set(statuses)], ["200"]);
-  equal(await builders(), "");
-  equal(await runningProcesses(), before);
-  report(`no pod restarted, and all ${statuses.length} requests succeeded`);
+  await expectUndisturbed();
 } catch (error) {
   console.error(await vm.run("tail -n 40 builds.log; journalctl -u wherry -n 40; dmesg | tail -20").catch(String));
   throw error;
