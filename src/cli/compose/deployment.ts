@@ -130,7 +130,7 @@ export function manifestFilter({ bundle, workloads, alsoApplies }: ComposeDeploy
  * data. The checks through the API cannot detect either case.
  */
 export async function checkHost(cli: Cli, { target, composed, workloads }: ComposeDeployment): Promise<void> {
-  await checkNoImportInProgress(cli, target);
+  await withHazardHints(checkNoImportInProgress(cli, target));
   const directories = composed.services
     .filter(({ workload }) => workloads.some(({ name }) => name === workload))
     .flatMap(({ mounts }) => mounts)

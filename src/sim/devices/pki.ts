@@ -62,8 +62,7 @@ export class SimulatedPki implements Pki {
   }
 
   async inspect(certificatePem: string): Promise<CertificateInfo> {
-    // A chain is a series of JSON objects, and its first one is the leaf.
-    const info: CertificateInfo = JSON.parse(certificatePem.replace(/\}\{.*/s, "}"));
+    const info: CertificateInfo = JSON.parse(certificatePem);
     return info;
   }
 

@@ -10,7 +10,7 @@ const project = (level: number, web: object = {}) => ({
   ...composeFile({ web: { build: ".", restart: "always", ...web } }, service("db")),
   ...dockerfile(`ARG LEVEL=${level}`, "ENV LEVEL=$LEVEL"),
 });
-const domain = "--host shop.example.com --tls internal";
+const domain = "--host shop.example.com";
 
 async function failure(shop: Shop, line: string): Promise<string> {
   const { code, stderr } = await shop.run(line);
