@@ -127,6 +127,9 @@ function risksOfChange(old: ServiceVersion, next: Version, service: Service, pru
     "other data": isSame && [...before].some(changesPath),
     // Wherry cannot track renames, so a new service with the same path may be the old one under another name.
     "a possible rename": isRemovedFromFile && [...before].some((mount) => after.has(mount[0]) && changesPath(mount)),
+    // A built image is named after its service, so the image does not show which built service was renamed.
+    "a possible rename of a built service":
+      isRemovedFromFile && before.size > 0 && !isSame && [old.service, service].every(({ build }) => build),
     // Wherry may not know whether an image has a VOLUME.
     "a mount over the image's files":
       isSame && mountPaths(service).some((path) => before.has(path) && !mountPaths(old.service).includes(path)),
