@@ -31,6 +31,9 @@ export class Model {
   running: Version | undefined;
   /** The version that a command is deploying right now. */
   deploying: Project | undefined;
+  /** The migrations that a killed deploy may have created, so that they start during the next command. */
+  readonly interruptedMigrations = new Set<string>();
+  readonly #startedMigrations = new Set<string>();
   /** Another project, which the deploys must not affect. */
   neighbour: { readonly project: string; readonly ids: string; readonly marker: string } | undefined;
   /**
@@ -56,8 +59,11 @@ export class Model {
       const isOwn = ({ environment }: Container) => environment.PROJECT === site.project;
       if (!isOwn(started)) return;
       this.#checkInvariants(running.filter(isOwn));
-      const { SERVICE: name, RELEASE: release } = started.environment;
-      if (name === migrationService && this.deploying && release !== String(this.deploying.migration?.release))
+      const { SERVICE: name, RELEASE: release = "" } = started.environment;
+      if (name !== migrationService) return;
+      const isDelayed = this.interruptedMigrations.has(release) && !this.#startedMigrations.has(release);
+      this.#startedMigrations.add(release);
+      if (!isDelayed && this.deploying && release !== String(this.deploying.migration?.release))
         this.violations.report("stale-job", `the migration of release ${release} has started`);
     });
   }

@@ -131,6 +131,7 @@ class Sequence {
     const model = this.#model;
     const allow: string[] = [];
     let wasKilled = false;
+    let outdatedPreviews = 0;
     for (let confirmations = 0; ; ) {
       const before = idsOf(await model.containers());
       const outcome = await run({ allow, killAfterMs: wasKilled ? undefined : killAfterMs });
@@ -140,6 +141,9 @@ class Sequence {
         model.running = undefined;
         if (repeats) continue;
       }
+      // A deletion that the killed deploy began can finish between the next preview and its apply.
+      const isOutdated = wasKilled && outcome.output.includes("the preview is out of date");
+      if (isOutdated && outdatedPreviews++ === 0) continue;
       if (outcome.hazards.length === 0) return { ...outcome, wasKilled, allow };
       const after = idsOf(await model.containers());
       if (model.running !== undefined && after !== before)
@@ -208,6 +212,7 @@ class Sequence {
         : user.rollBack(restoredRelease, prunes, attempt),
     );
     model.deploying = undefined;
+    if (outcome.status === "killed") model.interruptedMigrations.add(String(project.migration?.release));
     const wasStoppedByHazard = outcome.hazards.length > 0 && !outcome.wasKilled;
     if (wasStoppedByHazard) rollBackHistory();
     else model.running = undefined;
