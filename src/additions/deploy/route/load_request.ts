@@ -55,7 +55,8 @@ export async function loadRequest(
     };
     const { read, generated } = await readWithGenerated(api, seededRandom(seed), reader, variables, namespace);
     const resolved = await resolveRequest(api, read, request);
-    return { ...resolved, bundle: { ...resolved.bundle, generated }, builds: read.builds ?? [] };
+    const bundle = read.isDockerfileApp ? await withExpectedVariables(api, resolved.bundle) : resolved.bundle;
+    return { ...resolved, bundle: { ...bundle, generated }, builds: read.builds ?? [] };
   };
   const bundleWith = async (images: BuiltImages) => (await load(images)).bundle;
   const { bundle, builds, saved, previous } = await load();
@@ -65,6 +66,22 @@ export async function loadRequest(
   const project = { bundle, builds, files: treeBuildFiles(input.files) };
   const buildPlan = await planBuilds(context, project, earlier, recreate);
   return { bundle: await bundleWith(buildPlan.images), saved, options, buildPlan, bundleWith };
+}
+
+/**
+ * A Dockerfile does not declare its app's variables. This declares those of the previous deploy, so that the planner
+ * reports a hazard for each one that the request omits.
+ */
+async function withExpectedVariables(api: RestClient, bundle: Bundle): Promise<Bundle> {
+  const record = await readRecord(api, { type: "compose", name: bundle.project ?? "", namespace: bundle.namespace });
+  const services = bundle.services.map((service) => {
+    const names = record?.services.find(({ name }) => name === service.name)?.interpolated ?? [];
+    return {
+      ...service,
+      variables: { ...Object.fromEntries(names.map((name) => [name, false])), ...service.variables },
+    };
+  });
+  return { ...bundle, services };
 }
 
 async function resolveRequest(api: RestClient, read: ReadResult, request: DeployRequest) {

@@ -1,7 +1,7 @@
 /** Tests how the deploy route, which the console uses, builds uploaded files. */
 import { expect } from "bun:test";
 import { type DeployRequest, deployPath, type PreviewResponse } from "../../../additions/deploy/route/protocol.ts";
-import { type Shop, scenario } from "../shop.test_support.ts";
+import { checkout, type Shop, scenario } from "../shop.test_support.ts";
 
 const app = (step: string, level = "1"): DeployRequest => ({
   name: "shop",
@@ -88,4 +88,13 @@ scenario("a domain adds an Ingress with the chosen TLS mode", async (shop) => {
   const response = await preview(shop, { ...app(""), host: "shop.example.com", tls: "internal" });
   const ingress = JSON.stringify(response.preview?.changes.find(({ object }) => object.kind === "Ingress"));
   for (const text of ["shop.example.com", "internal"]) expect(ingress).toContain(text);
+});
+
+scenario("a pasted Dockerfile drops a variable of the running app only if that is confirmed", async (shop, cluster) => {
+  const request = { ...app(""), variables: {} };
+  await cluster.checkOut(checkout, { Dockerfile: request.files[0]?.text ?? "" });
+  await shop.must("deploy --name shop -e LEVEL=1");
+  expect(await deploy(shop, request)).toContain('"id":"blank:web:LEVEL"');
+  expect(await deploy(shop, { ...request, allow: ["blank:web:LEVEL"] })).toContain(succeeded);
+  expect((await preview(shop, request)).preview?.hazards).toEqual([]);
 });
