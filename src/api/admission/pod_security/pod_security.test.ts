@@ -117,6 +117,16 @@ describe("the restricted level", () => {
     ]);
   });
 
+  test("forbids an unmasked /proc even in a user namespace, unlike the baseline", () => {
+    const containers = [container({ securityContext: { ...hardenedContext, procMount: "Unmasked" } })];
+    for (const minor of [34, 35, "latest"] as const)
+      for (const hostUsers of [false, true])
+        expect(violations({ level, minor }, { hostUsers, containers })).toEqual([
+          'procMount (container "a" must not set securityContext.procMount to "Unmasked")',
+        ]);
+    expect(violations({ level: "baseline" }, { hostUsers: false, containers })).toEqual([]);
+  });
+
   test("allows root in a user namespace since 1.35", () => {
     const rootPodSpec = {
       hostUsers: false,

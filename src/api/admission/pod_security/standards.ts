@@ -61,6 +61,7 @@ const allChecks: readonly VersionedCheck[] = [
   { level: "baseline", versions: [[0, baseline.privileged]] },
   {
     level: "baseline",
+    replacedSinceMinor: 35,
     versions: [
       [0, baseline.procMount],
       [35, unlessUserNamespace(baseline.procMount)],
@@ -106,6 +107,8 @@ const allChecks: readonly VersionedCheck[] = [
       [25, unlessWindows(restricted.droppedCapabilities)],
     ],
   },
+  // Unlike the baseline, the restricted level makes no exception for a pod in a user namespace.
+  { level: "restricted", versions: [[35, baseline.procMount]] },
   { level: "restricted", versions: [[0, restricted.restrictedVolumes]] },
   {
     level: "restricted",
