@@ -26,6 +26,7 @@ import {
   noSuchOverload,
   Optional,
   PlainList,
+  typeName,
   Uint,
   type Value,
 } from "../values.ts";
@@ -59,9 +60,14 @@ const minOrMax = (name: "min" | "max") => (list: ListValue, meter: Meter) => {
   return best;
 };
 
+const summableZeros: readonly Value[] = [0n, new Uint(0n), 0, new Duration(0n)];
+
 /** Creates an implementation of `sum`. `zero` is the sum of an empty list, and its type depends on the overload. */
 const sum = (zero: Value) => (list: ListValue, meter: Meter) => {
-  let total = zero;
+  if (list.size === 0) return zero;
+  // A list of type `dyn` matches every overload, so the first item decides the type of the sum, as in cel-go.
+  const itemType = typeName(list.at(0));
+  let total = summableZeros.find((candidate) => typeName(candidate) === itemType) ?? zero;
   for (const item of itemsOf(list, meter)) {
     if (typeof total === "bigint" && typeof item === "bigint") total = intOf(total + item);
     else if (typeof total === "number" && typeof item === "number") total += item;
