@@ -1,9 +1,11 @@
 import { type ContainerSettings, healthProbes } from "../wherry_api/deploy/compose_settings.ts";
+import { imagePortName } from "../wherry_api/deploy/image_ports.ts";
 import { ComposeError } from "./compose_error.ts";
 import type { Context } from "./context.ts";
 import { type Environment, escapeVariableReferences, hasCredential } from "./environment.ts";
 import { hostSettingsOf } from "./host_access.ts";
 import { hasHostIp } from "./ports.ts";
+import { namedDomainPort } from "./routes.ts";
 import type { HealthCheck, PortSpec, ServiceSpec } from "./service_spec.ts";
 import { cpuQuantity, seconds, sizeQuantity } from "./units.ts";
 
@@ -46,7 +48,7 @@ export async function containerOf(
     ...command,
     ...fieldIfSet("workingDir", spec.working_dir),
     ...fieldIfSet("env", await environment.finish()),
-    ...fieldIfSet("ports", containerPorts(spec, hostPorts)),
+    ...fieldIfSet("ports", withNamedPort(containerPorts(spec, hostPorts), namedDomainPort(context, service, spec))),
     ...fieldIfSet("resources", resourcesOf(context, service, spec)),
     ...(check === undefined ? {} : healthProbes(check, healthCheckTiming(service, spec.healthcheck), gatesStart)),
     ...fieldIfSet(
@@ -110,6 +112,12 @@ function containerPorts({ ports = [] }: ServiceSpec, hostPorts: readonly PortSpe
       ...(hasHostIp(port) ? { hostIP: port.host_ip } : {}),
     })),
   ];
+}
+
+function withNamedPort(ports: Fields[], containerPort: number | undefined): Fields[] {
+  if (containerPort === undefined) return ports;
+  const listed = ports.find((port) => port.containerPort === containerPort && port.protocol === "TCP");
+  return [{ ...listed, name: imagePortName, containerPort, protocol: "TCP" }, ...ports.filter((one) => one !== listed)];
 }
 
 /** The service's image. An image that is built gets the name that Compose would give it. */

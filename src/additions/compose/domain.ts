@@ -56,14 +56,13 @@ function declaredTcpPorts({ ports = [], expose = [] }: ServiceSpec): number[] {
  */
 function webService(specs: Services["specs"], host: string): string {
   const databasePorts = [3306, 5432, 6379, 27017];
-  const isPublished = ({ ports = [] }: ServiceSpec) =>
-    ports.some((port) => !isLoopback(port) && !databasePorts.includes(port.target));
-  const all = [...specs];
-  const built = all.filter(([, { build }]) => build !== undefined);
-  const builtWithPorts = built.filter(([, spec]) => declaredTcpPorts(spec).length > 0);
-  const published = all.filter(([, spec]) => isPublished(spec));
-  const likely = [...(builtWithPorts.length > 0 ? builtWithPorts : built), ...published];
-  const candidates = [...new Set((likely.length > 0 ? likely : all).map(([service]) => service))];
+  const mayServeHttp = (spec: ServiceSpec) => {
+    const ports = declaredTcpPorts(spec);
+    // A built service may declare its port only in its Dockerfile.
+    return ports.length === 0 ? spec.build !== undefined : ports.some((port) => !databasePorts.includes(port));
+  };
+  const likely = [...specs].flatMap(([service, spec]) => (mayServeHttp(spec) ? service : []));
+  const candidates = likely.length > 0 ? likely : [...specs.keys()];
   const [first] = candidates;
   if (first !== undefined && candidates.length === 1) return first;
   throw new ComposeError(
@@ -77,7 +76,9 @@ function defaultPort({ builtImages, note }: Services, service: string, spec: Ser
   const imagePorts = builtImages.get(service)?.ports?.flatMap(({ port, protocol }) => (protocol === "TCP" ? port : []));
   const ports = declared.length > 0 ? declared : imagePorts;
   if (ports === undefined) return undefined;
-  const port = likelyHttpPort(ports);
+  // A port that is published only on loopback, such as a debugger's, is the last choice.
+  const otherPorts = declaredTcpPorts({ ...spec, ports: spec.ports?.filter((one) => !isLoopback(one)) });
+  const port = likelyHttpPort(otherPorts) ?? likelyHttpPort(ports);
   if (port === undefined)
     throw new ComposeError(
       `the domain needs a port, but the image of ${service} exposes none. Add EXPOSE to the Dockerfile, or use --port`,

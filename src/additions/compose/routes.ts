@@ -17,6 +17,8 @@ export interface Route {
   readonly tls: TlsMode | undefined;
   /** Why the route cannot become an Ingress. */
   readonly obstacle: string | undefined;
+  /** True if the pod names `port`. See `namedDomainPort`. */
+  readonly isPortNamed?: boolean;
 }
 
 export const isHost = (host: string): boolean =>
@@ -126,21 +128,42 @@ function coolifyRoutes({ project, note }: Context, service: string, { environmen
   });
 }
 
+function routesInFile(context: Context, service: string, spec: ServiceSpec): Route[] {
+  const labels = labelsOf(spec);
+  return [
+    ...traefikRoutes(labels, [...context.specs.values()].map(labelsOf)),
+    ...caddyRoutes(labels),
+    ...coolifyRoutes(context, service, spec),
+  ];
+}
+
+/**
+ * Returns the domain's port if the container must give it the name `imagePortName`. Each pod then receives requests on
+ * its own port, so the old version keeps serving while a version with another port starts, or fails to start.
+ */
+export function namedDomainPort(context: Context, service: string, spec: ServiceSpec): number | undefined {
+  if (context.domain?.service !== service || spec.network_mode !== undefined) return undefined;
+  // A route without a port needs that name for the image's lowest port.
+  return routesInFile(context, service, spec).some(targetsPortByName) ? undefined : context.domain.port;
+}
+
+/** Whether the route's backend is the `imagePortService`. */
+export const targetsPortByName = ({ port, isPortNamed }: Pick<Route, "port" | "isPortNamed">): boolean =>
+  port === undefined || isPortNamed === true;
+
 /**
  * Returns the service's routes that become Ingresses. If any route is unsupported, adds a note about it and returns no
  * routes.
  */
 export function routesOf(context: Context, service: string, spec: ServiceSpec): Route[] {
   const { specs, names, note } = context;
-  const labels = labelsOf(spec);
   const domain = context.domain?.service === service ? context.domain : undefined;
-  const parsedRoutes = [
-    ...traefikRoutes(labels, [...specs.values()].map(labelsOf)),
-    ...caddyRoutes(labels),
-    ...coolifyRoutes(context, service, spec),
-  ];
-  if (domain !== undefined)
-    parsedRoutes.push({ hosts: [domain.host], path: "/", port: domain.port, tls: domain.tls, obstacle: undefined });
+  const parsedRoutes = routesInFile(context, service, spec);
+  if (domain !== undefined) {
+    const { host, port, tls } = domain;
+    const isPortNamed = namedDomainPort(context, service, spec) !== undefined;
+    parsedRoutes.push({ hosts: [host], path: "/", port, isPortNamed, tls, obstacle: undefined });
+  }
   const [proxyService] =
     [...specs].find(([, { ports }]) => ports?.some(({ published }) => published === 80 || published === 443)) ?? [];
   if (domain !== undefined && proxyService !== undefined)
@@ -184,7 +207,7 @@ export function routesOf(context: Context, service: string, spec: ServiceSpec): 
 
 /**
  * Returns the name of the Service for routes that specify no port. It forwards port 80 to the port that the image
- * exposes.
+ * exposes, or to the `namedDomainPort`.
  */
 export const imagePortService = (backend: string) => `${backend.slice(0, 52).replace(/-+$/, "")}-image-port`;
 
@@ -211,10 +234,14 @@ export function ingressesOf(
       rules: [...Map.groupBy(ingressEntries, ({ host }) => host)].map(([host, paths]) => ({
         host,
         http: {
-          paths: paths.map(({ path, port }) => ({
-            path,
+          paths: paths.map((route) => ({
+            path: route.path,
             pathType: "Prefix",
-            backend: { service: { name: port ? backend : imagePortService(backend), port: { number: port ?? 80 } } },
+            backend: {
+              service: targetsPortByName(route)
+                ? { name: imagePortService(backend), port: { number: 80 } }
+                : { name: backend, port: { number: route.port } },
+            },
           })),
         },
       })),

@@ -12,7 +12,7 @@ import { objectName } from "./names.ts";
 import { networkNames, policyOf } from "./networks.ts";
 import { membersOf, ownerOf } from "./pod_groups.ts";
 import { isLoopback, portsOf } from "./ports.ts";
-import { imagePortService, ingressesOf, routesOf } from "./routes.ts";
+import { imagePortService, ingressesOf, routesOf, targetsPortByName } from "./routes.ts";
 import type { ServiceSpec } from "./service_spec.ts";
 import { parsePortRange } from "./short_syntax.ts";
 
@@ -105,7 +105,7 @@ export function networkObjectsOf(
     metadata: { name: imagePortService(name), labels, annotations: { [serveUnreadyAnnotation]: "true" } },
     spec: { selector, ports: [{ name: "http", port: 80, targetPort: imagePortName, protocol: "TCP" }] },
   };
-  const usesImagePort = routes.some(([, memberRoutes]) => memberRoutes.some(({ port }) => port === undefined));
+  const usesImagePort = routes.some(([, memberRoutes]) => memberRoutes.some(targetsPortByName));
   if (usesImagePort && context.domain?.service !== service)
     note(`services.${service}.labels: no port is given, so requests go to the lowest port that the image exposes`);
   const publicPorts = [...balanced, ...onHost.filter((port) => !isLoopback(port))].map(({ target, protocol }) => ({

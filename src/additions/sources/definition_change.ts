@@ -19,12 +19,14 @@ export function withChange(before: Draft, change: SourceChange): Draft {
   const { intervalSeconds = spec.intervalSeconds, autoRollback = spec.autoRollback } = change;
   const { host = spec.host, tls = spec.tls, port = spec.port, buildsNamedImages = spec.buildsNamedImages } = change;
   if (change.tls !== undefined && !host) throw invalid("the TLS setting applies only to a host. Give one with --host");
+  // In a Compose project, the port belongs to the domain.
+  const dropsPort = !host && !before.isDockerfileApp && change.port === undefined;
   const optionalSettings = {
     ...(autoRollback === undefined ? {} : { autoRollback }),
     ...(buildsNamedImages === undefined ? {} : { buildsNamedImages }),
     ...(host ? { host } : {}),
     ...(host && tls ? { tls } : {}),
-    ...(port ? { port } : {}),
+    ...(port && !dropsPort ? { port } : {}),
   };
   const credentials = { ...keptCredentials(before, url, change), ...change.credentials };
   checkCredentials(url, credentials);

@@ -31,6 +31,7 @@ export interface LoadedCommit {
   /** True if the bundle has placeholder images. It can then be previewed, but not applied. */
   readonly lacksImages: boolean;
   readonly isDockerfileApp: boolean;
+  readonly domain: ReadResult["domain"];
 }
 
 /** A commit whose content is invalid, so fetching it again would not help. */
@@ -139,6 +140,7 @@ async function readCommit(
       images: images ?? {},
       lacksImages: images === undefined && (read.builds ?? []).length > 0,
       isDockerfileApp: read.isDockerfileApp === true,
+      domain: read.domain,
     };
   };
   return { read: firstRead, convert };

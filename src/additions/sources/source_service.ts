@@ -295,7 +295,7 @@ export class SourceService {
       // confirmation of them, and does not confirm them.
       const isUnrelated = source !== undefined && allow.length === 0 && deploysSameObjects(source.definition, draft);
       // The volumes of a Dockerfile app are known only after its build. The leader checks them then.
-      const { isDockerfileApp } = loaded;
+      const { isDockerfileApp, domain } = loaded;
       const knownHazards = previewResult.hazards.filter(
         ({ id, kind }) => !isDockerfileApp || kind !== "data" || allow.includes(id),
       );
@@ -309,7 +309,10 @@ export class SourceService {
         return { ...source.definition, ...draft, namespace, approval: undefined };
       const approval = ids.length === 0 ? undefined : { commit: commit.id, revision, hazards: ids };
       const type = project === undefined ? "manifests" : "compose";
-      return { ...draft, namespace, project, type, isDockerfileApp: isDockerfileApp || undefined, approval };
+      // Store the domain's service, so that a commit cannot move the domain to another service.
+      const spec =
+        domain && !isDockerfileApp ? { ...draft.spec, host: `${domain.service}=${domain.host}` } : draft.spec;
+      return { ...draft, spec, namespace, project, type, isDockerfileApp: isDockerfileApp || undefined, approval };
     } catch (error) {
       if (error instanceof NeedsApproval || (error instanceof StatusError && error.code >= 500)) throw error;
       const { reason, message } = failureOf(error, draft);

@@ -37,6 +37,24 @@ scenario(
   },
 );
 
+scenario("a domain stays with its service, and with the port of the version that runs", async (shop, cluster) => {
+  const web = service("web", { image: undefined, build: "." });
+  const url = await cluster.push("shop", { Dockerfile: dockerfile(1), ...composeFile(web) });
+  await shop.must(`source add ${url} --host shop.example.com`);
+  const admin = service("admin", { image: undefined, build: ".", expose: [9000] });
+  await cluster.push("shop", { Dockerfile: dockerfile(1), ...composeFile(web, admin) });
+  await shop.must("source sync shop");
+  expect(await shop.must("get ingress -n shop -o jsonpath={.items[*].metadata.name}")).toBe("web-routes");
+
+  const crashing = service("web", { image: undefined, build: ".", command: "sim exit 1" });
+  await cluster.push("shop", { Dockerfile: dockerfile(1), ...composeFile(crashing) });
+  await shop.run("source set shop --no-auto-rollback --port 4000 --timeout 5s");
+  const backend = await shop.must("get ingress web-routes -n shop -o jsonpath={..backend.service.name}");
+  const slices = `get endpointslices -n shop -l kubernetes.io/service-name=${backend}`;
+  expect(await shop.must(`${slices} -o jsonpath={..ports[*].port}`)).toContain("3000");
+  await shop.must("source set shop --no-host --timeout 0");
+});
+
 scenario("a commit rebuilds only the services whose inputs it changes", async (shop, cluster) => {
   const built = (name: string) => service(name, { image: undefined, build: { context: `../${name}`, args: ["KEY"] } });
   const files = {

@@ -131,8 +131,20 @@ describe("a domain", () => {
 
   test("must name its service if several could be meant", async () => {
     const files = project({ admin: { image: "adminer", ports: ["8080:8080"] }, web: { build: "." } });
-    expect((await read(files, { host })).problem).toContain("any of the services web, admin");
+    expect((await read(files, { host })).problem).toContain("any of the services admin, web");
     expect((await read(files, { host: `admin=${host}` })).domain).toMatchObject({ service: "admin", port: 8080 });
+  });
+
+  test.each([
+    { build: "admin", ports: ["127.0.0.1:9000:9000"] },
+    { image: "nginx", expose: [80] },
+  ])("is not guessed beside %j", async (other) => {
+    expect((await read(project({ web: { build: "." }, other }), { host })).problem).toContain("services web, other");
+  });
+
+  test("does not prefer a loopback port", async () => {
+    const web = { build: ".", expose: [3000], ports: ["127.0.0.1:8080:8080"] };
+    expect((await read(project({ web }), { host })).domain?.port).toBe(3000);
   });
 
   test.each([
@@ -161,6 +173,14 @@ describe("a Dockerfile without a Compose file", () => {
     expect((await read({ Dockerfile }, { type: "compose" })).problem).toContain("there is no Compose file");
     const manifest = "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: a}";
     expect((await read({ Dockerfile, "a.yaml": manifest })).type).toBe("manifests");
+  });
+
+  test("is not silently replaced by a file that looks like a Compose file", async () => {
+    const symfony = { Dockerfile, "config/services.yaml": "services:\n  _defaults: {autowire: true}" };
+    expect((await read(symfony)).isDockerfileApp).toBe(true);
+    const files = { Dockerfile, "test/compose.yaml": "services:\n  mock: {image: mock}" };
+    expect((await read(files, { host: "a.example.com" })).problem).toContain("both Dockerfile and test/compose.yaml");
+    expect((await read(files)).notes[0]).toContain("test/compose.yaml is deployed");
   });
 
   test("is not replaced by a Compose file that is added later", async () => {

@@ -10,6 +10,8 @@ export interface Selection {
   readonly notes: readonly string[];
   /** True if `paths` is one Dockerfile. */
   readonly isDockerfileApp?: boolean;
+  /** True if the Compose file has no default name or location, and was found by its content. */
+  readonly isGuessed?: boolean;
 }
 
 /** The directory has no Compose file, and no manifests that can be applied as they are. */
@@ -53,8 +55,15 @@ export function selectInput({ files, paths = [], type, isDockerfileApp, host }: 
     return dockerfileApp(composeNames.map((name) => posix.join(path, name)).find((name) => files.has(name)));
   try {
     const selection = selectFiles(files, paths);
+    const [first = ""] = selection.paths;
     // A domain cannot be added to manifests, so the user means the Dockerfile.
-    return selection.type === "manifests" && host ? dockerfileApp(selection.paths[0]) : selection;
+    if (selection.type === "manifests" && host) return dockerfileApp(first);
+    if (!selection.isGuessed) return selection;
+    // Other tools have a `services` key too, as in Symfony's config/services.yaml.
+    if (!/\b(image|build|extends|include)["']?\s*:/.test(decodeLeniently(files, first))) return dockerfileApp();
+    // The file may describe a test or development setup, which must not be published.
+    if (host) throw new DeployError(`both ${dockerfile} and ${first} could be deployed: give one of them as the path`);
+    return { ...selection, notes: [`${first} is deployed. To deploy ${dockerfile} instead, give it as the path`] };
   } catch (error) {
     if (error instanceof NothingToApply) return dockerfileApp();
     throw error;
@@ -86,6 +95,7 @@ function selectFiles(files: FileTree, paths: readonly string[] = [], requiredTyp
     type: compose === undefined ? "manifests" : "compose",
     paths: [...new Set(selections.flatMap((part) => part.paths))],
     notes: selections.flatMap((part) => part.notes),
+    ...(compose?.isGuessed && { isGuessed: true }),
   };
 }
 
@@ -126,10 +136,11 @@ function selectDirectory(files: FileTree, directory: string, requiredType: Input
     throw new DeployError(
       `there is no ${requiredType === "compose" ? "Compose file" : "manifest"} in ${location}, but this deployment ${typeTexts[requiredType]}. Restore its files, or deploy the new ones separately`,
     );
-  if (detectedComposeFiles.length === 1) return { type: "compose", paths: detectedComposeFiles, notes: [] };
+  if (detectedComposeFiles.length === 1)
+    return { type: "compose", paths: detectedComposeFiles, notes: [], isGuessed: true };
   if (detectedComposeFiles.length === 0)
     throw new NothingToApply(`there is no Compose file and no manifest in ${location}, and no Dockerfile either`);
   throw new DeployError(
-    `there are several Compose files (${detectedComposeFiles.slice(0, 5).join(", ")}): name the one to deploy`,
+    `there are several Compose files (${detectedComposeFiles.slice(0, 5).join(", ")}): name the one to deploy${files.has(`${prefix}Dockerfile`) ? ", or the Dockerfile" : ""}`,
   );
 }
