@@ -55,6 +55,20 @@ scenario("a domain stays with its service, and with the port of the version that
   await shop.must("source set shop --no-host --timeout 0");
 });
 
+scenario("a sync builds an image again that was deleted from the node", async (shop, cluster) => {
+  await shop.must(`source add ${await pushApp(shop, 1)}`);
+  const image = await shop.must("get deployment web -n shop -o jsonpath={.spec.template.spec.containers[0].image}");
+  await shop.must("delete deployment web -n shop --cascade=foreground");
+  await cluster.sleep(5000);
+  const { engine } = cluster.node;
+  expect(engine.removeImage(image)).toBe(true);
+  expect((await shop.run("source sync shop")).code).toBe(1);
+  await shop.run("source sync shop");
+  await cluster.sleep(30_000);
+  expect([await shop.levels(), builtNames(shop).length]).toEqual([{ web: "1" }, 2]);
+  await shop.must("source sync shop");
+});
+
 scenario("a commit rebuilds only the services whose inputs it changes", async (shop, cluster) => {
   const built = (name: string) => service(name, { image: undefined, build: { context: `../${name}`, args: ["KEY"] } });
   const files = {

@@ -19,6 +19,8 @@ export interface ImageRequest {
   readonly rebuildId: string;
   /** Each new image is added to `builds` at once, so that it is not built again if a later build fails. */
   readonly cache: { builds: StoredBuilds };
+  /** Whether a remembered image must be built again, although build retention has not removed it. */
+  mayBeLost(image: string): boolean;
   /** Called before each build. If it throws, the build does not start. */
   beforeBuild(service: string): Promise<void>;
   log(lines: string): void;
@@ -36,7 +38,11 @@ export async function commitImages(context: SourceContext, attempt: Attempt, req
     async withCache(build, run) {
       const digest = await inputsDigest(build, request.rebuildId);
       const known = findImage(cache.builds, signingKey, digest)?.built;
-      if (known && !(await isRemovedImage(client, { namespace, name: build.spec.name, image: known.image })))
+      if (
+        known &&
+        !request.mayBeLost(known.image) &&
+        !(await isRemovedImage(client, { namespace, name: build.spec.name, image: known.image }))
+      )
         return known;
       await request.beforeBuild(build.service);
       const built = await run();

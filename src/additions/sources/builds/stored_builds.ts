@@ -3,6 +3,7 @@ import { createHmac } from "node:crypto";
 import { z } from "zod";
 import { canonicalJson } from "../../../lib/json/fields.ts";
 import { BuiltImage } from "../../builds/protocol.ts";
+import type { SourceStatus } from "../source.ts";
 import { BuildLog } from "./build_log.ts";
 
 /** Built images, by the name of their Compose service. */
@@ -26,6 +27,15 @@ const signatureOf = (key: Uint8Array, inputsDigest: string, { image, ports, volu
 
 export const findImage = ({ images }: StoredBuilds, key: Uint8Array, inputsDigest: string) =>
   images.find(({ signature, built }) => signature === signatureOf(key, inputsDigest, built));
+
+/**
+ * Whether the status suggests that the nodes no longer have an image, for example after `docker image prune`. A pull
+ * failure that names no image counts only for a sync of the same commit, because any service can have caused it.
+ */
+export function mayBeLost({ applied, rollouts = [] }: SourceStatus, commitId: string, image: string): boolean {
+  const failures = [applied?.error, ...rollouts].map((one) => one?.message).join("\n");
+  return failures.includes(image) || (applied?.commit.id === commitId && failures.includes("ImagePull"));
+}
 
 export function withImage(
   stored: StoredBuilds,

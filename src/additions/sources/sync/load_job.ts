@@ -6,6 +6,7 @@ import type { Bundle } from "../../deploy/bundle.ts";
 import { preview } from "../../deploy/preview.ts";
 import { appendToLog, type BuildLog } from "../builds/build_log.ts";
 import { commitImages } from "../builds/commit_images.ts";
+import { mayBeLost } from "../builds/stored_builds.ts";
 import { requireNoProblems, switchHazards } from "../commit_check.ts";
 import type { Commit, RemoteRef } from "../git/git.ts";
 import {
@@ -101,6 +102,7 @@ export class LoadJob {
       bundle,
       rebuildId: source.rebuildId,
       cache: state,
+      mayBeLost: (image) => !isApplied && mayBeLost(state.status, commit.id, image),
       beforeBuild: async (service) => {
         // A poll stores the images that are already built, so that the next leader would not build them again.
         if (this.build !== undefined) state.context.wake(source);
