@@ -2,7 +2,7 @@
 
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { variableOf } from "../src/additions/installation/service.ts";
+import { environmentVariableOf } from "../src/additions/installation/service.ts";
 import type { Cli } from "../src/cli/cli.ts";
 import type { CommandEntry } from "../src/cli/command_table/entry.ts";
 import { commandTable } from "../src/cli/command_table.ts";
@@ -194,7 +194,7 @@ function settingRow(setting: Setting): string[] {
   const { name, default: value, defaultDescription = "none" } = setting;
   return [
     code(flagTerm(setting)),
-    code(variableOf(name)),
+    code(environmentVariableOf(name)),
     // A configuration file cannot include another one.
     name === "config" ? "none" : code(name),
     value === undefined ? markdown(defaultDescription) : code(value),

@@ -139,7 +139,7 @@ async function runCli(): Promise<number> {
     editor: {
       edit: async (command, text) => (await import("./env/real/editor.ts")).realEditor.edit(command, text),
     },
-    comparer: {
+    diffTool: {
       compare: async (command, live, merged) =>
         (await import("./env/real/diff_tool.ts")).realDiffTool.compare(command, live, merged),
     },
@@ -179,7 +179,7 @@ async function runCli(): Promise<number> {
       return (await import("./additions/upgrade/real/rollback.ts")).rollBackLocally(dataDir, lockDataDirectory);
     },
     uninstall: {
-      survey: async (node) => (await import("./server/process/uninstall.ts")).describeHostRemoval(node),
+      list: async (node) => (await import("./server/process/uninstall.ts")).describeHostRemoval(node),
       remove: async (node, print) => (await import("./server/process/uninstall.ts")).cleanHost(node, print),
     },
   });

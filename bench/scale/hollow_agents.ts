@@ -12,7 +12,7 @@ import { version } from "../../src/server/version.ts";
 import { SimulatedDisk } from "../../src/sim/devices/disk.ts";
 import { SimDocker } from "../../src/sim/devices/docker.ts";
 import { SimGuard } from "../../src/sim/devices/guard.ts";
-import { SimDialer, SimPodFiles, SimPower, simHostInfo } from "../../src/sim/devices/host.ts";
+import { SimDialer, SimPodFiles, SimShutdownInhibitor, simHostInfo } from "../../src/sim/devices/host.ts";
 import { SimDiskStats, SimKernelFiles } from "../../src/sim/devices/kernel_files.ts";
 import { SimAddresses } from "../../src/sim/devices/load_balancer_addresses.ts";
 import { SimPlugins } from "../../src/sim/devices/plugins.ts";
@@ -46,7 +46,7 @@ function hollowHost(nodeName: string, dataDir: string, random: SeededRandom): Se
     guard: new SimGuard(clock, docker, () => docker.restart()),
     addressLink: new SimAddresses(() => []),
     policyLink: new SimPolicies(),
-    shutdownInhibitor: new SimPower(),
+    shutdownInhibitor: new SimShutdownInhibitor(),
     podFiles: files,
     plugins: new SimPlugins(clock),
     pool: new SimPool(files, { root: `${dataDir}/pool`, nodeName, now: () => clock.now() }),

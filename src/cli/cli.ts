@@ -28,7 +28,7 @@ export interface CliEnv {
   readonly httpRelay: HttpRelay;
   readonly httpServer: HttpServer;
   readonly editor: Editor;
-  readonly comparer: DiffTool;
+  readonly diffTool: DiffTool;
   readonly tcpServer: TcpServer;
   readonly files: LocalFiles;
   readonly hostInspector: HostInspector;
@@ -64,7 +64,7 @@ export interface CliEnv {
  * Lists and removes what a node has installed on this host. Both methods produce a human-readable line for each item.
  */
 export interface Uninstall {
-  survey(node: LocalNode): Promise<string[]>;
+  list(node: LocalNode): Promise<string[]>;
   remove(node: LocalNode, report: (line: string) => Promise<void>): Promise<void>;
 }
 
@@ -76,7 +76,7 @@ export interface LocalNode {
    * If true, also remove the Wherry binary (if install.sh installed it) and this host's witness (a vote-only cluster
    * member).
    */
-  readonly program: boolean;
+  readonly removesBinary: boolean;
 }
 
 /** Flags that every command takes. */

@@ -36,20 +36,20 @@ export const nowMs = Date.parse("2026-11-23T12:00:00Z");
 
 /** A fake clock whose timers fire immediately and advance the time by their delay. */
 function instantClock(maxDelayMs = Number.POSITIVE_INFINITY): Clock {
-  let passedMs = 0;
+  let elapsedMs = 0;
   return {
-    now: () => nowMs + passedMs,
-    monotonicMs: () => passedMs,
+    now: () => nowMs + elapsedMs,
+    monotonicMs: () => elapsedMs,
     schedule(delayMs, callback) {
-      let live = delayMs <= maxDelayMs;
+      let isPending = delayMs <= maxDelayMs;
       void Promise.resolve().then(() => {
-        if (!live) return;
-        passedMs += delayMs;
+        if (!isPending) return;
+        elapsedMs += delayMs;
         callback();
       });
       return {
         cancel: () => {
-          live = false;
+          isPending = false;
         },
       };
     },
@@ -101,7 +101,7 @@ export interface CliTestOptions {
   readonly edit?: (text: string, command: string) => string;
   readonly httpRelay?: CliEnv["httpRelay"];
   readonly httpServer?: CliEnv["httpServer"];
-  readonly comparer?: CliEnv["comparer"];
+  readonly diffTool?: CliEnv["diffTool"];
   readonly tcpServer?: CliEnv["tcpServer"];
   /** Replaces the default environment, which sets only KUBECONFIG. */
   readonly environment?: CliEnv["environment"];
@@ -179,7 +179,7 @@ export async function wherry(argv: readonly string[], options: CliTestOptions = 
         remove: async () => undefined,
       }),
     },
-    comparer: options.comparer ?? { compare: () => Promise.reject(new Error("no programs here")) },
+    diffTool: options.diffTool ?? { compare: () => Promise.reject(new Error("no programs here")) },
     tcpServer: options.tcpServer ?? { listen: () => Promise.reject(new Error("no network here")) },
     files: options.localFiles ?? {
       kindOf: async () => undefined,
@@ -202,7 +202,7 @@ export async function wherry(argv: readonly string[], options: CliTestOptions = 
     runningNode: async () => options.runningNode,
     workingDirectory: "/home/me",
     version: "0.1.0",
-    uninstall: options.uninstall ?? { survey: async () => [], remove: async () => undefined },
+    uninstall: options.uninstall ?? { list: async () => [], remove: async () => undefined },
   });
   return { code, out, err, requests, saved };
 }

@@ -1,4 +1,4 @@
-import { nodeCommands } from "./command_table/admin.ts";
+import { adminCommands } from "./command_table/admin.ts";
 import { clusterCommands } from "./command_table/cluster.ts";
 import { composeCommands } from "./command_table/compose.ts";
 import type { CommandEntry } from "./command_table/entry.ts";
@@ -10,7 +10,7 @@ import { volumesCommands } from "./command_table/volumes.ts";
 import { workloadsCommands } from "./command_table/workloads.ts";
 
 export const commandTable: readonly CommandEntry[] = [
-  ...nodeCommands,
+  ...adminCommands,
   ...clusterCommands,
   ...objectsCommands,
   ...composeCommands,

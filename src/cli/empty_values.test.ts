@@ -53,7 +53,7 @@ test.each([
 test("uninstall rejects an empty WHERRY_DATA_DIR, unless --data-dir overrides it", async () => {
   const removed: string[] = [];
   const uninstall = {
-    survey: async () => ["its data"],
+    list: async () => ["its data"],
     remove: async ({ dataDir }: { readonly dataDir: string }) => void removed.push(dataDir),
   };
   const options = { uninstall, environment: { WHERRY_DATA_DIR: "" } };

@@ -223,7 +223,7 @@ describe("the command line", () => {
 
   test("uninstall requires --yes without a terminal, and prints what it removes", async () => {
     const uninstall = {
-      survey: async () => ["every container of its pods"],
+      list: async () => ["every container of its pods"],
       remove: async (node: { dataDir: string }, report: (line: string) => Promise<void>) =>
         report(`Removed ${node.dataDir}.`),
     };
@@ -235,16 +235,16 @@ describe("the command line", () => {
 
   test("uninstall also removes the binary, unless a data directory or --keep-program is given", async () => {
     const removesBinary = async (argv: readonly string[], environmentOverrides: Record<string, string> = {}) => {
-      let program: boolean | undefined;
+      let received: boolean | undefined;
       const uninstall = {
-        survey: async (node: { readonly program: boolean }) => {
-          ({ program } = node);
+        list: async (node: { readonly removesBinary: boolean }) => {
+          received = node.removesBinary;
           return [];
         },
         remove: async () => undefined,
       };
       await wherry(["uninstall", "--yes", ...argv], { uninstall, environment: environmentOverrides });
-      return program;
+      return received;
     };
     expect(await removesBinary([])).toBe(true);
     expect(await removesBinary(["--keep-program"])).toBe(false);
@@ -255,7 +255,7 @@ describe("the command line", () => {
   test("uninstall on a terminal removes nothing until the answer is yes", async () => {
     let removed = 0;
     const uninstall = {
-      survey: async () => ["every container of its pods"],
+      list: async () => ["every container of its pods"],
       remove: async () => {
         removed++;
       },

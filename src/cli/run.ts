@@ -61,7 +61,7 @@ export async function runCommandLine(argv: readonly string[], env: CliEnv): Prom
     }
     return 0;
   } catch (error) {
-    return await report(error, path, env);
+    return await reportError(error, path, env);
   }
 }
 
@@ -139,7 +139,7 @@ function resolveCommand(argv: readonly string[]): ResolvedCommand {
   let table: readonly Omit<CommandEntry, "group">[] = commandTable;
   for (let position = 0; position < argv.length; position++) {
     const arg = argv[position] ?? "";
-    if (arg === "--") return finish(entry, path, [...remainingArgs, ...argv.slice(position)]);
+    if (arg === "--") return toResolvedCommand(entry, path, [...remainingArgs, ...argv.slice(position)]);
     const [, flag = "", value] = /^(--[^=]+|-[a-z])=?(.+)?$/s.exec(arg) ?? [];
     const longFlag = entry?.leadingFlags?.[flag];
     if (longFlag !== undefined)
@@ -151,7 +151,7 @@ function resolveCommand(argv: readonly string[]): ResolvedCommand {
       remainingArgs.push(arg);
       // This flag belongs to the command. The next argument may be its value, so stop looking for subcommands.
       if (entry !== undefined && entry.leadingFlags === undefined)
-        return finish(entry, path, [...remainingArgs, ...argv.slice(position + 1)]);
+        return toResolvedCommand(entry, path, [...remainingArgs, ...argv.slice(position + 1)]);
     } else {
       const found = table.find(({ name, aliases }) => name === arg || aliases?.includes(arg) === true);
       if (entry?.unsupportedSubcommands !== undefined && Object.hasOwn(entry.unsupportedSubcommands, arg))
@@ -169,16 +169,17 @@ function resolveCommand(argv: readonly string[]): ResolvedCommand {
       if (found === undefined) throw missingFlagError([], argv[position - 1] ?? "") ?? unknownCommand(arg, path, table);
       entry = found;
       path.push(found.name);
-      if (found.subcommands === undefined) return finish(entry, path, [...remainingArgs, ...argv.slice(position + 1)]);
+      if (found.subcommands === undefined)
+        return toResolvedCommand(entry, path, [...remainingArgs, ...argv.slice(position + 1)]);
       table = found.subcommands;
       for (const [index, earlierArg] of remainingArgs.entries())
         remainingArgs[index] = found.leadingFlags?.[earlierArg] ?? earlierArg;
     }
   }
-  return finish(entry, path, remainingArgs);
+  return toResolvedCommand(entry, path, remainingArgs);
 }
 
-function finish(
+function toResolvedCommand(
   entry: ResolvedCommand["entry"] | undefined,
   path: readonly string[],
   remainingArgs: readonly string[],
@@ -197,7 +198,7 @@ function unknownCommand(arg: string, path: readonly string[], table: readonly { 
   return new UsageError(`unknown command "${arg}" for "${commandPath}"${hint}\nSee ${commandPath} --help.`);
 }
 
-async function report(error: unknown, path: string, env: CliEnv): Promise<number> {
+async function reportError(error: unknown, path: string, env: CliEnv): Promise<number> {
   if (error instanceof BrokenPipe) return 1;
   if (error instanceof ExitError) return error.code;
   const printError = (text: string) => env.terminal.writeError(`${text}\n`).catch(() => undefined);

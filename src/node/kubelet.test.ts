@@ -408,7 +408,7 @@ describe("a pod that is bound to the node", () => {
       "the connection error",
     );
     const respond = (code: number, ...body: number[]) =>
-      node.dialer.grpc.set("10.42.0.2:5000/grpc.health.v1.Health/Check", {
+      node.dialer.grpcResponses.set("10.42.0.2:5000/grpc.health.v1.Health/Check", {
         code,
         message: "unknown service",
         body: new Uint8Array(body),
@@ -427,13 +427,13 @@ describe("a pod that is bound to the node", () => {
 
   test("restarts a container whose liveness probe fails", async () => {
     await startNode();
-    node.dialer.open.add("10.42.0.2:80");
+    node.dialer.openEndpoints.add("10.42.0.2:80");
     const probe = { tcpSocket: { port: 80 }, periodSeconds: 2, failureThreshold: 3 };
     await node.createPod("web", { containers: [{ ...web, livenessProbe: probe }] });
     await node.until(() => node.isReady("web"), "a ready pod");
     await node.clock.advance(20_000);
     expect(node.containers()).toEqual(["web/0 running"]);
-    node.dialer.open.clear();
+    node.dialer.openEndpoints.clear();
     await node.until(() => node.containers().includes("web/1 running"), "a second instance");
     expect(node.events("web").join("\n")).toContain(
       "Normal Killing: Container web failed liveness probe, will be restarted",

@@ -14,7 +14,7 @@ import { editable, type Observed } from "../kinds/kind.ts";
 import type { DeepReadonly } from "../kinds/schema.ts";
 import { VirtualClock } from "../sim/clock.ts";
 import { SimDocker } from "../sim/devices/docker.ts";
-import { SimDialer, SimPodFiles, SimPower, simHostInfo } from "../sim/devices/host.ts";
+import { SimDialer, SimPodFiles, SimShutdownInhibitor, simHostInfo } from "../sim/devices/host.ts";
 import { SimDiskStats, SimKernelFiles } from "../sim/devices/kernel_files.ts";
 import { SimulatedPki } from "../sim/devices/pki.ts";
 import { SimPlugins } from "../sim/devices/plugins.ts";
@@ -46,7 +46,7 @@ export class NodeInTest {
   readonly warnings: string[] = [];
   /** HTTP status codes by URL. Requests to other URLs fail with ConnectionRefused. */
   readonly http = new Map<string, number>();
-  readonly power = new SimPower();
+  readonly power = new SimShutdownInhibitor();
   settings: NodeSettings = defaultNodeSettings;
   endpointGate: EndpointGate = { waitUntilDrained: () => Promise.resolve() };
   kubelet: Kubelet | undefined;

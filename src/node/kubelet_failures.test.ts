@@ -19,7 +19,7 @@ describe("after a failure on the host, the kubelet", () => {
     await startNode();
     await node.createPod("once", { containers: [scripted("ignore-sigterm")], restartPolicy: "Never" });
     await node.until(() => node.isReady("once"), "a ready pod");
-    node.docker.removeByHand(idOf("main"));
+    node.docker.forceRemove(idOf("main"));
     await node.until(() => node.pod("once")?.status.phase === "Failed", "the failure");
     await node.clock.advance(120_000);
     expect(node.containers()).toEqual([]);
@@ -33,7 +33,7 @@ describe("after a failure on the host, the kubelet", () => {
     await startNode();
     await node.createPod("web", { containers: [web] });
     await node.until(() => node.isReady("web"), "a ready pod");
-    node.docker.removeByHand(idOf("web"));
+    node.docker.forceRemove(idOf("web"));
     await node.until(() => node.containers().includes("web/1 running"), "a second instance");
     await node.createPod("loop", { containers: [scripted("exit", "3")] });
     const loopStatus = () => node.pod("loop")?.status.containerStatuses?.[0];
@@ -41,7 +41,7 @@ describe("after a failure on the host, the kubelet", () => {
       () => loopStatus()?.restartCount === 1 && loopStatus()?.state?.waiting !== undefined,
       "a back-off",
     );
-    for (const [id, { config }] of node.docker.containers) if (config.name === "main") node.docker.removeByHand(id);
+    for (const [id, { config }] of node.docker.containers) if (config.name === "main") node.docker.forceRemove(id);
     await node.clock.advance(1000);
     expect(loopStatus()).toMatchObject({ restartCount: 1, lastState: { terminated: { exitCode: 3 } } });
     await node.until(() => node.containers().some((line) => line.startsWith("main/2")), "the third instance", 30_000);
@@ -55,7 +55,7 @@ describe("after a failure on the host, the kubelet", () => {
     await node.until(() => node.pod("done")?.status.phase === "Succeeded", "the phase Succeeded");
     await node.until(() => node.containers().includes("part/0 exited"), "one container's exit");
     await node.clock.advance(5000);
-    for (const name of ["job", "part"]) node.docker.removeByHand(idOf(name));
+    for (const name of ["job", "part"]) node.docker.forceRemove(idOf(name));
     await node.clock.advance(60_000);
     expect(node.containers()).toEqual(["web/0 running"]);
     for (const [pod, at] of [
@@ -69,7 +69,7 @@ describe("after a failure on the host, the kubelet", () => {
     await startNode();
     await node.createPod("web", { containers: [web] });
     await node.until(() => node.isReady("web"), "a ready pod");
-    node.docker.removeByHand([...node.docker.sandboxes.keys()][0] ?? "");
+    node.docker.forceRemove([...node.docker.sandboxes.keys()][0] ?? "");
     await node.until(() => node.containers().includes("web/1 running"), "a second instance");
     expect(node.containers()).toEqual(["web/0 exited", "web/1 running"]);
   });
@@ -185,7 +185,7 @@ describe("after a failure on the host, the kubelet", () => {
     await node.createPod("later", { containers: [web] });
     await node.clock.advance(60_000);
     expect(node.isReady("web")).toBe(true);
-    node.docker.comeBack();
+    node.docker.becomeAvailable();
     await node.until(() => node.nodeReady() && node.isReady("later"), "both");
     expect(node.containers()).toEqual(["web/0 running", "web/0 running"]);
   });
@@ -194,7 +194,7 @@ describe("after a failure on the host, the kubelet", () => {
     await startNode();
     const warnings = () => node.warnings.filter((text) => text.includes("pod network"));
     for (let round = 0; round < 3; round++) {
-      node.network.removed = ["bridge wherry0"];
+      node.network.removedParts = ["bridge wherry0"];
       await node.clock.advance(5000);
     }
     expect(warnings()).toEqual(["restored parts of the pod network that another process removed"]);
@@ -223,7 +223,7 @@ describe("after a failure on the host, the kubelet", () => {
     await untilEventCount(1);
     node.docker.becomeUnavailable();
     await untilEventCount(2);
-    node.docker.comeBack();
+    node.docker.becomeAvailable();
     // The second NodeReady only increments the count of the first event.
     await node.until(() => node.nodeReady(), "a ready node");
     const cordon = (unschedulable: boolean) =>

@@ -107,7 +107,7 @@ describe("the node", () => {
     const debugId = node.containerOf("debug");
     await node.until(() => state()?.terminated?.exitCode === 3, "its exit");
     // A restarted kubelet does not rerun the ephemeral container, even if it was removed from Docker.
-    node.docker.removeByHand(debugId);
+    node.docker.forceRemove(debugId);
     await node.stop();
     node.start();
     await node.clock.advance(60_000);

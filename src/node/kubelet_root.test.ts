@@ -28,5 +28,5 @@ test("the tmpfs for Secrets is mounted even if the root cannot become a shared m
   const files = new SimPodFiles();
   files.shareMounts = () => Promise.reject(new Error("something is mounted in it"));
   await expect(new KubeletRoot("/data").create(files)).rejects.toThrow("something is mounted in it");
-  expect([...files.inMemory]).toEqual(["/data/kubelet/memory"]);
+  expect([...files.memoryBackedMounts]).toEqual(["/data/kubelet/memory"]);
 });

@@ -139,7 +139,7 @@ describe("NetworkPolicies on a node", () => {
     const pod: Observed<Pod> = { ...kind, metadata: { ...metadata, creationTimestamp: "" }, spec, status: {} };
     const running = fixture.policies.run(fixture.signal);
     await fixture.clock.complete(fixture.policies.waitUntilEnforced(pod, "10.42.0.2"), 11_000);
-    expect(fixture.kernel.applied).toBe(0);
+    expect(fixture.kernel.applyCount).toBe(0);
     void running;
   });
 
@@ -150,15 +150,15 @@ describe("NetworkPolicies on a node", () => {
     const pod = await fixture.pod("web");
     await fixture.clock.complete(fixture.policies.waitUntilEnforced(pod, "10.42.0.2"), 5000);
     await fixture.clock.advance(1000);
-    const { applied } = fixture.kernel;
+    const { applyCount } = fixture.kernel;
     const status = { phase: "Running", podIP: "10.42.0.2" };
     await fixture.client.updateStatus(podKind, { ...pod, status } as Pod);
     await fixture.clock.advance(1000);
-    expect(fixture.kernel.applied - applied).toBeLessThanOrEqual(1);
+    expect(fixture.kernel.applyCount - applyCount).toBeLessThanOrEqual(1);
     await fixture.client.patch(podKind, { namespace: "shop", name: "web" }, "application/merge-patch+json", {
       metadata: { annotations: { seen: "yes" } },
     });
     await fixture.clock.advance(1000);
-    expect(fixture.kernel.applied - applied).toBeLessThanOrEqual(1);
+    expect(fixture.kernel.applyCount - applyCount).toBeLessThanOrEqual(1);
   });
 });

@@ -111,10 +111,10 @@ const scrapeSimulation = simulate(21, async (sim) => {
   const volumes = [{ name: "data", persistentVolumeClaim: { claimName: "data" } }];
   const pod = { metadata: { namespace: "default", name: "web" }, spec: { containers: [container], volumes } };
   const { uid } = (await clock.complete(client.create(podKind, pod), 1000)).metadata;
-  for (let tries = 0; tries < 100 && node.running().length === 0; tries++) await clock.advance(500);
+  for (let tries = 0; tries < 100 && node.runningContainerIds().length === 0; tries++) await clock.advance(500);
   await clock.advance(5000);
 
-  const [id = ""] = node.running();
+  const [id = ""] = node.runningContainerIds();
   const texts = {
     [`/sys/fs/cgroup/docker/${id}/cpu.stat`]: "usage_usec 5\nnr_periods 4\nnr_throttled 3\nthrottled_usec 2\n",
     [`/sys/fs/cgroup/docker/${id}/io.stat`]: "254:0 rbytes=1 wbytes=2 rios=3 wios=4 dbytes=0 dios=0\n",

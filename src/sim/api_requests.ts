@@ -97,7 +97,7 @@ export class AdminApi {
     await sleep(this.#clock, ms);
   }
 
-  async until(description: string, condition: () => boolean | Promise<boolean>): Promise<void> {
+  async waitUntil(description: string, condition: () => boolean | Promise<boolean>): Promise<void> {
     for (let tries = 0; !(await condition()); tries++) {
       if (tries === 240) throw new Error(`not within two minutes: ${description}`);
       await this.pause(500);

@@ -146,7 +146,7 @@ export async function runInProcess(
     httpServer: { listen: throwUnavailable },
     tcpServer: { listen: throwUnavailable },
     editor: { edit: throwUnavailable },
-    comparer: { compare: throwUnavailable },
+    diffTool: { compare: throwUnavailable },
     files: {
       kindOf: async () => undefined,
       walk: throwUnavailable,
@@ -157,7 +157,7 @@ export async function runInProcess(
     },
     hostInspector: { inspect: async () => throwUnavailable(), run: throwUnavailable },
     programs: { start: throwUnavailable },
-    uninstall: { survey: throwUnavailable, remove: throwUnavailable },
+    uninstall: { list: throwUnavailable, remove: throwUnavailable },
     ...effects,
     clock: lifetime.clock(clock),
     disk: lifetime.bind(effects.disk),

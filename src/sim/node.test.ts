@@ -107,22 +107,22 @@ test("containers survive a node restart, but are re-created after a Docker resta
     const { node, client, clock, complete, until, start } = await boot(sim);
     await complete(client.create(deploymentKind, deployment(3)));
     await until("three pods", hasReadyReplicas(3));
-    const before = node.running();
+    const before = node.runningContainerIds();
     expect(before.length).toBe(3);
 
     await clock.complete(node.stop(), 60_000);
     await clock.advance(30_000);
-    expect(node.running()).toEqual(before);
+    expect(node.runningContainerIds()).toEqual(before);
     await start();
     await clock.advance(30_000);
-    expect(node.running()).toEqual(before);
+    expect(node.runningContainerIds()).toEqual(before);
     await until("the same three pods", hasReadyReplicas(3), 1000);
 
     node.engine.restart();
     await clock.advance(100);
     await until("three new containers", hasReadyReplicas(3));
-    expect(node.running().length).toBe(3);
-    expect(node.running().some((id) => before.includes(id))).toBe(false);
+    expect(node.runningContainerIds().length).toBe(3);
+    expect(node.runningContainerIds().some((id) => before.includes(id))).toBe(false);
 
     await complete(client.delete(deploymentKind, web));
     await clock.advance(10_000);
@@ -161,7 +161,7 @@ test("a power cut during a rollout loses no acknowledged write and restarts no c
     expect(acknowledged.length + failedWrites).toBe(21);
     expect(acknowledged.length).toBeGreaterThan(15);
 
-    const survivors = node.running();
+    const survivors = node.runningContainerIds();
     expect(survivors.length).toBeGreaterThan(0);
     const startTimes = new Map([...node.engine.containers.values()].map(({ id, startedAtMs }) => [id, startedAtMs]));
     await start();
@@ -188,7 +188,7 @@ test("a node catches up after a Docker outage without restarting containers", ()
     const { node, client, clock, complete, until } = await boot(sim);
     await complete(client.create(deploymentKind, deployment(2)));
     await until("two pods", hasReadyReplicas(2));
-    const before = node.running();
+    const before = node.runningContainerIds();
     node.engine.becomeUnavailable();
     await clock.advance(20_000);
     const copy = editable(await complete(client.get(deploymentKind, web)));
@@ -197,10 +197,10 @@ test("a node catches up after a Docker outage without restarting containers", ()
     await clock.advance(100_000);
     const conditions = (await complete(client.get(nodeKind, { name: "boat" }))).status?.conditions;
     expect(conditions?.find(({ type }) => type === "Ready")?.status).toBe("False");
-    node.engine.comeBack();
+    node.engine.becomeAvailable();
     await until("three pods", hasReadyReplicas(3), 120_000);
-    expect(node.running().filter((id) => before.includes(id))).toEqual(before);
-    expect(node.running().length).toBe(3);
+    expect(node.runningContainerIds().filter((id) => before.includes(id))).toEqual(before);
+    expect(node.runningContainerIds().length).toBe(3);
   }));
 
 test("a node with a full disk rejects writes until space is freed", () =>
@@ -208,7 +208,7 @@ test("a node with a full disk rejects writes until space is freed", () =>
     const { node, client, clock, complete, until } = await boot(sim);
     await complete(client.create(deploymentKind, deployment(2)));
     await until("two pods", hasReadyReplicas(2));
-    const before = node.running();
+    const before = node.runningContainerIds();
     node.disk.capacityBytes = node.disk.usedBytes();
     const acknowledged: string[] = [];
     let rejectionMessage = "";
@@ -224,14 +224,14 @@ test("a node with a full disk rejects writes until space is freed", () =>
     expect(rejectionMessage).toContain("is full: nothing was changed");
     expect((await complete(client.get(deploymentKind, web))).status.readyReplicas).toBe(2);
     await clock.advance(300_000);
-    expect(node.running()).toEqual(before);
+    expect(node.runningContainerIds()).toEqual(before);
     node.disk.capacityBytes = Number.POSITIVE_INFINITY;
     await clock.advance(60_000);
     const copy = editable(await complete(client.get(deploymentKind, web)));
     copy.spec.replicas = 3;
     await complete(client.update(deploymentKind, copy));
     await until("three pods", hasReadyReplicas(3), 120_000);
-    expect(node.running().filter((id) => before.includes(id))).toEqual(before);
+    expect(node.runningContainerIds().filter((id) => before.includes(id))).toEqual(before);
     const { items } = await complete(client.list(configMapKind, { namespace: "default" }));
     const names = items.map(({ metadata }) => metadata.name);
     for (const name of acknowledged) expect(names).toContain(name);
@@ -243,12 +243,12 @@ test("a node with ten idle pods writes almost nothing in half an hour", () =>
     await complete(client.create(deploymentKind, deployment(10)));
     await until("ten pods", hasReadyReplicas(10));
     await clock.advance(120_000);
-    const { bytesWritten, syncs } = node.disk;
+    const { bytesWritten, syncCount } = node.disk;
     await clock.advance(30 * 60_000);
     // Measured: 20,960 bytes in 16 syncs. The Node's status is written every five minutes and its Lease every ten. A
     // third of the bytes are metadata.managedFields.
     expect(node.disk.bytesWritten - bytesWritten).toBeLessThan(25_000);
-    expect(node.disk.syncs - syncs).toBeLessThan(20);
+    expect(node.disk.syncCount - syncCount).toBeLessThan(20);
   }));
 
 test("a pod's ServiceAccount token is refreshed before it expires", () =>

@@ -27,7 +27,7 @@ import { SimulatedDisk } from "./devices/disk.ts";
 import { SimDocker } from "./devices/docker.ts";
 import { SimFreezer } from "./devices/freezer.ts";
 import { SimGuard } from "./devices/guard.ts";
-import { SimDialer, SimPodFiles, SimPower, simHostInfo } from "./devices/host.ts";
+import { SimDialer, SimPodFiles, SimShutdownInhibitor, simHostInfo } from "./devices/host.ts";
 import { BackupShare, hostDisk } from "./devices/host_disk.ts";
 import { createFetchRelay, SimulatedHttp } from "./devices/http.ts";
 import { SimDiskStats, SimKernelFiles } from "./devices/kernel_files.ts";
@@ -78,13 +78,13 @@ export class SharedNetwork {
 
   /** The powered hosts that can exchange packets with `node` in both directions. */
   neighboursOf(node: SimulatedNode): SimulatedNode[] {
-    const reaches = (from: SimulatedNode, other: SimulatedNode) => this.network.carries(from.host, other.host);
+    const reaches = (from: SimulatedNode, other: SimulatedNode) => this.network.canReach(from.host, other.host);
     return this.nodes.filter(
       (other) => other !== node && other.isPowered && node.isPowered && reaches(node, other) && reaches(other, node),
     );
   }
 
-  at(address: string): SimulatedNode | undefined {
+  nodeAt(address: string): SimulatedNode | undefined {
     return this.nodes.find((node) => node.address === address);
   }
 }
@@ -126,7 +126,7 @@ export class SimulatedNode {
   /**
    * Test doubles that are used instead of `restic` and `restoreFiles`. A test that needs them sets this before `start`.
    */
-  restoring: { readonly restic: Restic; readonly restoreFiles: RestoreFiles } | undefined;
+  restoreOverrides: { readonly restic: Restic; readonly restoreFiles: RestoreFiles } | undefined;
   readonly policies = new SimPolicies();
   readonly files = new SimPodFiles();
   readonly plugins: SimPlugins;
@@ -164,7 +164,7 @@ export class SimulatedNode {
     this.address = options.address ?? "192.0.2.7";
     this.sharedNetwork = options.sharedNetwork ?? new SharedNetwork(sim);
     this.sharedNetwork.nodes.push(this);
-    this.host = this.sharedNetwork.network.host(this.name, this.address);
+    this.host = this.sharedNetwork.network.addHost(this.name, this.address);
     this.config = readConfig({
       argv: ["--node-name", this.name, "--node-ip", this.address, ...(options.flags ?? [])],
       environment: {},
@@ -186,8 +186,8 @@ export class SimulatedNode {
     this.disk.syncMs = [0.2, 2];
     this.backups = options.backups ?? this.sharedNetwork.backups;
     this.hostDisk = hostDisk(this.disk, this.files, this.backups);
-    const snapshotIds = new SeededRandom(sim.seed + 1000 * Number(this.address.split(".").at(-1)));
-    this.restic = new SimRestic({ clock, random: snapshotIds, disk: this.hostDisk, files: this.files });
+    const snapshotIdRandom = new SeededRandom(sim.seed + 1000 * Number(this.address.split(".").at(-1)));
+    this.restic = new SimRestic({ clock, random: snapshotIdRandom, disk: this.hostDisk, files: this.files });
     this.restoreFiles = new SimRestoreFiles(this.files, clock);
     this.freezer = new SimFreezer(clock);
     this.engine = new SimDocker({
@@ -238,7 +238,7 @@ export class SimulatedNode {
   /** Starts the process, and resolves when its API is serving. Throws if startup fails or the process is killed. */
   async start(): Promise<void> {
     if (this.#lifetime !== undefined) throw new Error(`The node ${this.name} is already running`);
-    if (this.disk.isDown) this.disk.restore();
+    if (this.disk.isDown) this.disk.restorePower();
     this.isPowered = true;
     const { clock, log, trace } = this.#sim;
     const lifetime = new ProcessLifetime();
@@ -250,7 +250,7 @@ export class SimulatedNode {
     });
     killed.catch(() => undefined);
     const { consoleApp, dockerVolumes, git, installation } = this;
-    const { restic, restoreFiles } = this.restoring ?? this;
+    const { restic, restoreFiles } = this.restoreOverrides ?? this;
     let server: Server;
     try {
       const starting = (this.config.agent ? startAgent : startServer)(this.config, {
@@ -279,7 +279,7 @@ export class SimulatedNode {
         guard: lifetime.bind(this.guard),
         addressLink: lifetime.bind(this.addresses),
         policyLink: lifetime.bind(this.policies),
-        shutdownInhibitor: new SimPower(),
+        shutdownInhibitor: new SimShutdownInhibitor(),
         podFiles: lifetime.bind(this.files),
         plugins: lifetime.bind(this.plugins),
         pool: lifetime.bind(this.pool),
@@ -301,7 +301,7 @@ export class SimulatedNode {
         resolveHost: async () => [],
         connectProxy: async () => lifetime.bind(this.proxy),
         onFatalError: (error) => {
-          if (!lifetime.isOver) this.#handleFailure(error);
+          if (!lifetime.hasEnded) this.#handleFailure(error);
         },
       });
       server = await Promise.race([starting, killed]);
@@ -318,7 +318,7 @@ export class SimulatedNode {
     }
     this.#server = server;
     server.ready.then(
-      () => lifetime.isOver || trace.note(`node ${this.name} is ready`),
+      () => lifetime.hasEnded || trace.note(`node ${this.name} is ready`),
       () => undefined,
     );
   }
@@ -348,7 +348,7 @@ export class SimulatedNode {
     this.restic.killProcesses();
     void this.freezer.recover();
     this.host.kill();
-    this.http.cut();
+    this.http.closeAll();
     for (const connection of this.#upgradedConnections.splice(0)) connection.close();
     this.addresses.processDied();
   }
@@ -374,7 +374,7 @@ export class SimulatedNode {
     this.#lifetime = undefined;
     this.#server = undefined;
     this.host.kill();
-    this.http.cut();
+    this.http.closeAll();
     this.#sim.trace.note(`node ${this.name} has stopped`);
   }
 
@@ -389,7 +389,7 @@ export class SimulatedNode {
   }
 
   /** The IDs of the running containers, sorted. */
-  running(): string[] {
+  runningContainerIds(): string[] {
     return [...this.engine.containers.values()]
       .filter(({ state }) => state === "running")
       .map(({ id }) => id)
@@ -401,9 +401,9 @@ export class SimulatedNode {
     await sleep(this.#sim.clock, 1);
     if (init.isOutside && this.internet !== undefined) return this.internet.fetch(url, init);
     const { hostname, port } = new URL(url);
-    const neighbour = this.sharedNetwork.at(hostname);
+    const neighbour = this.sharedNetwork.nodeAt(hostname);
     if (neighbour !== undefined) {
-      if (!this.sharedNetwork.network.carries(this.host, neighbour.host)) throw new Error("no route to host");
+      if (!this.sharedNetwork.network.canReach(this.host, neighbour.host)) throw new Error("no route to host");
       return neighbour.http.fetch(Number(port), new Request(url, init), { address: this.address });
     }
     if (!this.acceptsConnections(new URL(url).hostname)) throw new Error("connection refused");
@@ -418,7 +418,7 @@ export class SimulatedNode {
     const { clock } = this.#sim;
     await sleep(clock, 1);
     const { hostname, port } = new URL(url);
-    const neighbour = this.sharedNetwork.at(hostname);
+    const neighbour = this.sharedNetwork.nodeAt(hostname);
     const isReachable = () => neighbour !== undefined && this.sharedNetwork.neighboursOf(this).includes(neighbour);
     if (neighbour === undefined || !isReachable()) throw new Error("no route to host");
     const certificate =

@@ -7,19 +7,19 @@ import type { Log } from "../env/log.ts";
  * and nothing is logged. Operations that a disk or the container runtime had already accepted still complete.
  */
 export class ProcessLifetime {
-  #isOver = false;
+  #hasEnded = false;
   #markEnded: () => void = () => undefined;
   /** Resolves when the process ends. */
   readonly ended = new Promise<void>((resolve) => {
     this.#markEnded = resolve;
   });
 
-  get isOver(): boolean {
-    return this.#isOver;
+  get hasEnded(): boolean {
+    return this.#hasEnded;
   }
 
   end(): void {
-    this.#isOver = true;
+    this.#hasEnded = true;
     this.#markEnded();
   }
 
@@ -29,20 +29,20 @@ export class ProcessLifetime {
       now: () => clock.now(),
       monotonicMs: () => clock.monotonicMs(),
       schedule: (delayMs, callback) =>
-        this.#isOver
+        this.#hasEnded
           ? noOpTimer
           : clock.schedule(delayMs, () => {
-              if (!this.#isOver) callback();
+              if (!this.#hasEnded) callback();
             }),
     };
   }
 
   log(log: Log): Log {
     return {
-      debug: (message, fields) => this.#isOver || log.debug(message, fields),
-      info: (message, fields) => this.#isOver || log.info(message, fields),
-      warn: (message, fields) => this.#isOver || log.warn(message, fields),
-      error: (message, fields) => this.#isOver || log.error(message, fields),
+      debug: (message, fields) => this.#hasEnded || log.debug(message, fields),
+      info: (message, fields) => this.#hasEnded || log.info(message, fields),
+      warn: (message, fields) => this.#hasEnded || log.warn(message, fields),
+      error: (message, fields) => this.#hasEnded || log.error(message, fields),
       with: (fields) => this.log(log.with(fields)),
     };
   }
@@ -54,7 +54,7 @@ export class ProcessLifetime {
         const value: unknown = Reflect.get(target, key, target);
         if (typeof value !== "function") return this.#bindResult(value);
         return (...args: unknown[]): unknown =>
-          this.#isOver ? neverSettles() : this.#bindResult(Reflect.apply(value, target, args));
+          this.#hasEnded ? neverSettles() : this.#bindResult(Reflect.apply(value, target, args));
       },
     });
   }
@@ -70,8 +70,8 @@ export class ProcessLifetime {
   #bindPromise(promise: Promise<unknown>): Promise<unknown> {
     return new Promise((resolve, reject) => {
       promise.then(
-        (value) => this.#isOver || resolve(this.#bindResult(value)),
-        (error) => this.#isOver || reject(error),
+        (value) => this.#hasEnded || resolve(this.#bindResult(value)),
+        (error) => this.#hasEnded || reject(error),
       );
     });
   }
@@ -83,8 +83,8 @@ export class ProcessLifetime {
         const step = (result: Promise<IteratorResult<unknown>>) =>
           new Promise<IteratorResult<unknown>>((resolve, reject) => {
             result.then(
-              (value) => this.#isOver || resolve(value),
-              (error) => this.#isOver || reject(error),
+              (value) => this.#hasEnded || resolve(value),
+              (error) => this.#hasEnded || reject(error),
             );
           });
         return {

@@ -77,7 +77,7 @@ export class ProcessClock implements Clock {
   }
 
   /** Suspends the host until `resume`. */
-  sleep(): void {
+  suspend(): void {
     this.#suspendedAtMs ??= this.#hardwareClockMs();
     this.isStopped = true;
   }
@@ -136,7 +136,7 @@ export abstract class MemberMachine<Process extends { close(): Promise<void> }> 
     this.name = name;
     this.disk = new SimulatedDisk({ random: cluster.random.fork(), clock: cluster.clock });
     this.disk.onPowerCut = () => this.cutPower();
-    this.host = cluster.network.host(name, address);
+    this.host = cluster.network.addHost(name, address);
     this.clock = new ProcessClock(cluster.clock);
     this.identity = identity;
   }
@@ -164,7 +164,7 @@ export abstract class MemberMachine<Process extends { close(): Promise<void> }> 
 
   /** Starts the process, and resolves when its peer link is open. Never settles if the process is killed first. */
   async start(slot?: MemberSlot): Promise<Process> {
-    if (this.disk.isDown) this.disk.restore();
+    if (this.disk.isDown) this.disk.restorePower();
     const lifetime = new ProcessLifetime();
     this.#lifetime = lifetime;
     this.failure = undefined;
@@ -228,7 +228,7 @@ export abstract class MemberMachine<Process extends { close(): Promise<void> }> 
 
   /** Suspends the host, as when a laptop is closed. */
   suspend(): void {
-    this.clock.sleep();
+    this.clock.suspend();
     this.cluster.network.pause(this.name);
   }
 
@@ -321,12 +321,12 @@ export class StoreCluster {
 
   /** Creates a cluster of `count` voting members. The first bootstraps it, and the others join. */
   async bootstrap(count: number, prepare: (machine: StoreMachine) => void = () => undefined): Promise<this> {
-    const first = await this.machine();
+    const first = await this.addMachine();
     prepare(first);
     await this.wait(first.start());
     await this.wait(first.store.ready);
     while (this.machines.length < count) {
-      const machine = await this.machine();
+      const machine = await this.addMachine();
       prepare(machine);
       await this.join(machine);
     }
@@ -334,7 +334,7 @@ export class StoreCluster {
   }
 
   /** Creates a machine for a new member, without starting it. */
-  async machine(): Promise<StoreMachine> {
+  async addMachine(): Promise<StoreMachine> {
     const number = this.machines.length + 1;
     const name = `n${number}`;
     const machine = new StoreMachine(this, name, `192.0.2.${number}`, await this.#pki.createPeerIdentity(name));
@@ -368,7 +368,7 @@ export class StoreCluster {
 
   /** Restarts a member as `wherry up --server` does: if it has no store on disk, it first asks to join the cluster. */
   async restart(machine: StoreMachine | WitnessMachine): Promise<void> {
-    if (machine.disk.isDown) machine.disk.restore();
+    if (machine.disk.isDown) machine.disk.restorePower();
     const mustJoin = machine instanceof StoreMachine && !(await containsStore(machine.disk, "/store"));
     await machine.start(mustJoin ? await this.#requestSlot(machine, "learner") : undefined);
   }
@@ -404,8 +404,8 @@ export class StoreCluster {
     return this.clock.complete(promise, limitMs);
   }
 
-  async until(condition: () => boolean, limitMs = 60_000, what?: string): Promise<void> {
-    await this.clock.runUntil(condition, limitMs, what);
+  async until(condition: () => boolean, limitMs = 60_000, description?: string): Promise<void> {
+    await this.clock.runUntil(condition, limitMs, description);
   }
 
   leader(): StoreMachine {

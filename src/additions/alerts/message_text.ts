@@ -60,9 +60,9 @@ function activeText({ finding, risk, command, sinceMs }: Alert, isReminder: bool
   ].join("\n");
 }
 
-function resolvedText({ finding, sinceMs, goneMs = sinceMs }: Alert, context: MessageContext): string {
-  const lasted = humanDuration(Math.max(0, goneMs - sinceMs));
-  return `Resolved: ${finding}.\nIt lasted ${lasted}, until ${formatTime(goneMs, context)}.`;
+function resolvedText({ finding, sinceMs, goneMs: resolvedAtMs = sinceMs }: Alert, context: MessageContext): string {
+  const lasted = humanDuration(Math.max(0, resolvedAtMs - sinceMs));
+  return `Resolved: ${finding}.\nIt lasted ${lasted}, until ${formatTime(resolvedAtMs, context)}.`;
 }
 
 /** Formats a time, such as "03:12 on Sunday, 20 December (Europe/Berlin)". */

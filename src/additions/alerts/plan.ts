@@ -131,8 +131,8 @@ export function withTargets(state: AlertState, targets: readonly string[]): Aler
 }
 
 /** Whether `time`, such as "23:15", is within the quiet hours, such as "22:00-07:00". */
-export function isWithinQuietHours(quiet: string | undefined, time: string): boolean {
-  const [from = "", to = ""] = quiet?.split("-") ?? [];
-  if (quiet === undefined) return false;
+export function isWithinQuietHours(quietHours: string | undefined, time: string): boolean {
+  const [from = "", to = ""] = quietHours?.split("-") ?? [];
+  if (quietHours === undefined) return false;
   return from <= to ? time >= from && time < to : time >= from || time < to;
 }

@@ -20,7 +20,7 @@ export interface AlertReport {
   /** Why messages cannot be sent. */
   readonly problem: string | undefined;
   /** The result of the last test message. */
-  readonly trial: TestAlert | undefined;
+  readonly testResult: TestAlert | undefined;
 }
 
 export function readReport(data: Readonly<Record<string, string>> | undefined): AlertReport {
@@ -34,14 +34,14 @@ export function readReport(data: Readonly<Record<string, string>> | undefined): 
   return {
     state: tryParse(AlertState, data?.["state.json"]),
     problem: data?.problem,
-    trial: tryParse(TestAlert, data?.["trial.json"]),
+    testResult: tryParse(TestAlert, data?.["trial.json"]),
   };
 }
 
-export function reportData({ state, problem, trial }: AlertReport): Record<string, string> {
+export function reportData({ state, problem, testResult }: AlertReport): Record<string, string> {
   return {
     ...(state === undefined ? {} : { "state.json": JSON.stringify(state) }),
     ...(problem === undefined ? {} : { problem }),
-    ...(trial === undefined ? {} : { "trial.json": JSON.stringify(trial) }),
+    ...(testResult === undefined ? {} : { "trial.json": JSON.stringify(testResult) }),
   };
 }

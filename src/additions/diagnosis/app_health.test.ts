@@ -277,7 +277,15 @@ describe("the findings and the diagnosis agree about an app's health", () => {
       const severity = state === "down" ? ["high"] : state === "degraded" || state === "failed" ? ["medium"] : [];
       expect(findings.map((finding): string => finding.severity)).toEqual(severity);
       const { health, healthy, causes } = diagnose({
-        ...{ past: [], nodes: [], claims: [], storageClasses: [], settings: [], lastLogLines: [], usage: [] },
+        ...{
+          pastEvents: [],
+          nodes: [],
+          claims: [],
+          storageClasses: [],
+          configObjects: [],
+          lastLogLines: [],
+          usage: [],
+        },
         ...app,
         nowMs,
         subject: app,

@@ -64,7 +64,7 @@ interface Workload {
   readonly template: { readonly metadata?: Metadata | undefined; readonly spec?: DeepReadonly<PodSpec> | undefined };
   readonly replicas?: number | undefined;
   /** The number of nodes that should run a DaemonSet's pod. */
-  readonly nodes?: number | undefined;
+  readonly desiredNodeCount?: number | undefined;
   /** The API object itself. It is set only for the kinds that have a rollout. */
   readonly object?: object | undefined;
 }
@@ -98,7 +98,7 @@ export function clusterApps(objects: ClusterObjects, nowMs: number, checks: Rout
   const ingressesByNamespace = byNamespace(objects.ingresses);
   return workloads
     .filter((workload) => appUidOf(workload) === workload.metadata.uid)
-    .map(({ kind, metadata, template, replicas, nodes, object }): ClusterApp => {
+    .map(({ kind, metadata, template, replicas, desiredNodeCount, object }): ClusterApp => {
       const { namespace = "default", name = "", creationTimestamp: createdAt = "" } = metadata;
       const labels = template.metadata?.labels ?? {};
       const pods = podsByApp.get(metadata.uid ?? "") ?? objects.pods.filter((pod) => pod.metadata === metadata);
@@ -114,7 +114,7 @@ export function clusterApps(objects: ClusterObjects, nowMs: number, checks: Rout
         ...checks,
         ...appFields,
         nowMs,
-        replicas: metadata.deletionTimestamp === undefined ? (replicas ?? nodes) : 0,
+        replicas: metadata.deletionTimestamp === undefined ? (replicas ?? desiredNodeCount) : 0,
         rollout: object && rolloutOf(kind, object, pods, nowMs),
         workload: { name, labels },
         closedPorts: checks.closedPorts?.filter((port) => port.namespace === namespace),
@@ -162,7 +162,7 @@ function workloadsOf(objects: ClusterObjects): Workload[] {
       object,
       metadata: object.metadata,
       template: object.spec.template,
-      nodes: object.status.desiredNumberScheduled,
+      desiredNodeCount: object.status.desiredNumberScheduled,
     })),
     ...objects.cronJobs.map(({ metadata, spec }) => ({
       kind: "CronJob",

@@ -41,7 +41,15 @@ function diagnoseCluster(overrides: object) {
     claims: [{ metadata: { namespace: "shop", name: "ledger" }, spec: {}, status: { phase: "Bound" } }],
     nodes: [n1, lostN2],
     volumes: [volume("Released")],
-    ...{ events: [], past: [], services: [], storageClasses: [], settings: [], lastLogLines: [], closedPorts: [] },
+    ...{
+      events: [],
+      pastEvents: [],
+      services: [],
+      storageClasses: [],
+      configObjects: [],
+      lastLogLines: [],
+      closedPorts: [],
+    },
     ...{ usage: [], leases: [], certificates: [], pods: [] },
     ...overrides,
   };

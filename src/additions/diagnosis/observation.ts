@@ -25,7 +25,7 @@ export interface Observation {
   /**
    * Events from Wherry's history of recent days, including events of deleted objects. Empty if no history is available.
    */
-  readonly past: readonly Observed<Event>[];
+  readonly pastEvents: readonly Observed<Event>[];
   readonly nodes: readonly Observed<Node>[];
   /** The Services that select the pods or have the subject's name. */
   readonly services: readonly Observed<Service>[];
@@ -41,7 +41,7 @@ export interface Observation {
   readonly volumes?: readonly Observed<PersistentVolume>[];
   readonly storageClasses: readonly Observed<StorageClass>[];
   /** The ConfigMaps and Secrets that the pods reference and that exist. */
-  readonly settings: readonly ConfigObject[];
+  readonly configObjects: readonly ConfigObject[];
   /** The last log lines of terminated containers. */
   readonly lastLogLines: readonly LastLogLines[];
   /** Pod ports that a Service targets, but on which nothing listens. */

@@ -14,7 +14,7 @@ const outOfServiceTaintKey = "node.kubernetes.io/out-of-service";
 const maxListedPods = 5;
 
 export function stuckPodCauses(state: StorageState): Cause[] {
-  return stuckPods(state).map(({ node, pods, summary, taint }) => {
+  return stuckPods(state).map(({ node, pods, summary, taintCommand }) => {
     const otherNodes = state.nodes.filter(({ metadata }) => metadata.name !== node);
     const isPinned = pods.some(
       (pod) => !isOwnedBy(pod, "DaemonSet") && !otherNodes.some((other) => matchesNodeSelection(pod.spec, other)),
@@ -32,20 +32,20 @@ export function stuckPodCauses(state: StorageState): Cause[] {
         text:
           `Start ${node} again if you can. Otherwise make sure that it is powered off: if it is still running, two ` +
           "copies of a pod could write to the same data. Then mark it out of service, and remove the taint when it is back",
-        command: taint,
+        command: taintCommand,
       },
     };
   });
 }
 
 export function stuckPodFindings(state: StorageState): Finding[] {
-  return stuckPods(state).map(({ node, pods, summary, taint }) => ({
+  return stuckPods(state).map(({ node, pods, summary, taintCommand }) => ({
     id: "PodStuckOnLostNode",
     about: node,
     severity: pods.some(isStateful) ? "high" : "medium",
     finding: summary,
     risk: "a StatefulSet, or a Deployment with the Recreate strategy, does not replace a pod until it is gone",
-    command: `${taint}   # only if ${node} is powered off: otherwise two copies of a pod could write to the same data`,
+    command: `${taintCommand}   # only if ${node} is powered off: otherwise two copies of a pod could write to the same data`,
     autoFixable: false,
   }));
 }
@@ -73,7 +73,7 @@ function stuckPods(state: StorageState) {
         node,
         pods,
         summary,
-        taint: command(["taint", "node", node, `${outOfServiceTaintKey}=nodeshutdown:NoExecute`]),
+        taintCommand: command(["taint", "node", node, `${outOfServiceTaintKey}=nodeshutdown:NoExecute`]),
       },
     ];
   });

@@ -33,7 +33,7 @@ class HistoryFixture {
       directory,
       maxDays: this.limits.maxDays ?? 7,
       maxBytes: this.limits.maxBytes ?? 1e6,
-      recent: async (after) => ({ revision: this.revision, events: this.#eventsAfter(after) }),
+      readRecentEvents: async (after) => ({ revision: this.revision, events: this.#eventsAfter(after) }),
     });
   }
 
@@ -81,7 +81,7 @@ class HistoryFixture {
   async cutPower(): Promise<void> {
     this.shutdown.abort();
     this.disk.cutPower();
-    this.disk.restore();
+    this.disk.restorePower();
     this.start();
     await this.clock.advance(1000);
   }
@@ -125,7 +125,7 @@ test("a power failure at any point of a write loses and duplicates no events", a
       world.record(`word ${"x".repeat(at + 1)}`);
       await world.clock.advance(hourMs / 2);
     }
-    world.disk.cutPowerAt = world.disk.operations + operation;
+    world.disk.cutPowerAt = world.disk.operationCount + operation;
     world.record("last");
     for (let minute = 0; minute < 40 && !world.disk.isDown; minute++) await world.clock.advance(60_000);
     await world.cutPower();
@@ -146,7 +146,7 @@ test("writes nothing for an idle cluster, and at most twice an hour for a busy c
   world.start();
   await world.clock.advance(24 * hourMs);
   expect(await world.disk.exists(directory)).toBe(false);
-  const before = world.disk.operations;
+  const before = world.disk.operationCount;
   let syncs = 0;
   for (let minute = 0; minute < 600; minute++) {
     const files = (await world.disk.exists(directory)) ? await world.disk.list(directory) : [];
@@ -154,7 +154,7 @@ test("writes nothing for an idle cluster, and at most twice an hour for a busy c
     await world.clock.advance(60_000);
     if ((await world.disk.exists(directory)) && (await world.disk.list(directory)).join() !== files.join()) syncs++;
   }
-  expect(world.disk.operations).toBeGreaterThan(before);
+  expect(world.disk.operationCount).toBeGreaterThan(before);
   expect(syncs).toBeLessThanOrEqual(20);
 });
 

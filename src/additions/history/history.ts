@@ -17,7 +17,7 @@ export interface RecentEvents {
 }
 
 export interface HistoryOptions extends HistoryFilesOptions, Pick<Env, "clock" | "disk" | "log"> {
-  readonly recent: (afterRevision: number) => Promise<RecentEvents>;
+  readonly readRecentEvents: (afterRevision: number) => Promise<RecentEvents>;
 }
 
 /**
@@ -83,11 +83,11 @@ export class History {
   }
 
   async #poll(): Promise<void> {
-    const { clock, recent } = this.#options;
+    const { clock, readRecentEvents } = this.#options;
     const recordedRevision = this.#revision ?? (await this.#files.revision());
-    const { revision, events } = await recent(recordedRevision);
+    const { revision, events } = await readRecentEvents(recordedRevision);
     // A revision older than the recorded one means that the store was replaced, so read it from the beginning.
-    const changes = revision < recordedRevision ? await recent(0) : { revision, events };
+    const changes = revision < recordedRevision ? await readRecentEvents(0) : { revision, events };
     for await (const batch of changes.events) {
       if (this.#buffer.size === 0) this.#bufferedSinceMs = clock.monotonicMs();
       for (const event of batch) addOrMergeEvent(this.#buffer, event);

@@ -10,7 +10,7 @@ export interface ServiceKind {
   readonly defaultDataDir: string;
   readonly environmentFile: string;
   /** The path of the pointer file, which contains the path of this service's data directory. */
-  readonly pointer: string;
+  readonly pointerFile: string;
 }
 
 export const nodeService: ServiceKind = {
@@ -18,7 +18,7 @@ export const nodeService: ServiceKind = {
   command: "up",
   defaultDataDir: "/var/lib/wherry",
   environmentFile: "/etc/default/wherry",
-  pointer: "/etc/wherry/node",
+  pointerFile: "/etc/wherry/node",
 };
 
 export const witnessService: ServiceKind = {
@@ -26,7 +26,7 @@ export const witnessService: ServiceKind = {
   command: "witness",
   defaultDataDir: "/var/lib/wherry-witness",
   environmentFile: "/etc/default/wherry-witness",
-  pointer: "/etc/wherry/witness",
+  pointerFile: "/etc/wherry/witness",
 };
 
 export type Settings = Readonly<Record<string, string>>;
@@ -39,7 +39,7 @@ export interface Service {
   readonly environmentFiles: readonly string[];
   readonly environment: Readonly<Record<string, string>>;
   /** The settings from ExecStart and the environment variables, by flag name. They are not validated. */
-  readonly given: Settings;
+  readonly explicitSettings: Settings;
   /** The settings from ExecStart and the environment variables, merged over the settings in the configuration file. */
   readonly settings: Settings;
 }
@@ -47,7 +47,7 @@ export interface Service {
 /** The directories that contain unit files, in systemd's order of precedence. */
 const unitDirectories = ["/etc", "/run", "/usr/local/lib", "/lib", "/usr/lib"].map((base) => `${base}/systemd/system`);
 
-export function variableOf(name: string): string {
+export function environmentVariableOf(name: string): string {
   return `WHERRY_${name.toUpperCase().replaceAll("-", "_")}`;
 }
 
@@ -84,12 +84,12 @@ export async function readService(disk: DiskReader, kind: ServiceKind): Promise<
   const settings = { ...(await settingsInFile(disk, explicitSettings.config)), ...explicitSettings };
   if (environment.DOCKER_HOST && kind === nodeService && settings["docker-host"] === undefined)
     explicitSettings["docker-host"] = settings["docker-host"] = environment.DOCKER_HOST;
-  return { executable, files, environmentFiles, environment, given: explicitSettings, settings };
+  return { executable, files, environmentFiles, environment, explicitSettings, settings };
 }
 
 /** Reads the pointer file. Returns the data directory that the service last used or was set up to use. */
 export async function readPointer(disk: DiskReader, kind: ServiceKind): Promise<string | undefined> {
-  const path = (await readText(disk, kind.pointer))?.trim();
+  const path = (await readText(disk, kind.pointerFile))?.trim();
   return path?.startsWith("/") ? path : undefined;
 }
 

@@ -6,7 +6,14 @@ import type { Disk } from "../../env/disk.ts";
 import { agentStateFile } from "../wherry_api/cluster/agent_state.ts";
 import { type DiskReader, readText } from "./files.ts";
 import { isSamePath } from "./local_node.ts";
-import { nodeService, readPointer, type ServiceKind, type Settings, variableOf, witnessService } from "./service.ts";
+import {
+  environmentVariableOf,
+  nodeService,
+  readPointer,
+  type ServiceKind,
+  type Settings,
+  witnessService,
+} from "./service.ts";
 import { formatAssignment } from "./systemd_syntax.ts";
 
 const savedHeading = "# Saved from the node's first start.";
@@ -30,33 +37,33 @@ export function isInService(cgroups: string, { unit }: ServiceKind): boolean {
  */
 export async function whyNoNewCluster(disk: DiskReader, dataDir: string): Promise<string | undefined> {
   if (await containsNode(disk, dataDir)) return undefined;
-  const { pointer, defaultDataDir, environmentFile } = nodeService;
+  const { pointerFile, defaultDataDir, environmentFile } = nodeService;
   const failure = `${dataDir} contains no node, and the service does not create a new cluster there`;
   const recordedDataDir = await readPointer(disk, nodeService);
   if (recordedDataDir !== undefined && isSamePath(recordedDataDir, dataDir))
     return (
       `${failure}, because this host has had a node or has tried to join a cluster. If the data is on another disk, ` +
-      `mount it. Otherwise join with "wherry up --server", or run "wherry restore". To create a new cluster, delete ${pointer}`
+      `mount it. Otherwise join with "wherry up --server", or run "wherry restore". To create a new cluster, delete ${pointerFile}`
     );
   const otherDataDir = recordedDataDir ?? ((await containsNode(disk, defaultDataDir)) ? defaultDataDir : undefined);
-  const createHint = `To create a new cluster, ${recordedDataDir === undefined ? 'run "wherry up" once' : `delete ${pointer}`}`;
+  const createHint = `To create a new cluster, ${recordedDataDir === undefined ? 'run "wherry up" once' : `delete ${pointerFile}`}`;
   if (otherDataDir !== undefined)
     return `${failure}, because this host's node is in ${otherDataDir}. Set ${formatAssignment("WHERRY_DATA_DIR", otherDataDir)} in ${environmentFile}. ${createHint}`;
-  if ((await disk.exists(witnessService.pointer)) || (await containsNode(disk, witnessService.defaultDataDir)))
+  if ((await disk.exists(witnessService.pointerFile)) || (await containsNode(disk, witnessService.defaultDataDir)))
     return `${failure}, because this host is a witness. Run "systemctl disable --now wherry", and enable wherry-witness instead. ${createHint}`;
   return undefined;
 }
 
 export async function writePointer(disk: Disk, kind: ServiceKind, dataDir: string): Promise<void> {
   if ((await readPointer(disk, kind)) === dataDir) return;
-  await disk.makeDirectory(kind.pointer.slice(0, kind.pointer.lastIndexOf("/")));
-  await disk.writeFileAtomic(kind.pointer, encode(`${dataDir}\n`));
+  await disk.makeDirectory(kind.pointerFile.slice(0, kind.pointerFile.lastIndexOf("/")));
+  await disk.writeFileAtomic(kind.pointerFile, encode(`${dataDir}\n`));
 }
 
 /** Appends the settings to the service's environment file, where they override earlier lines. */
 export async function saveSettings(disk: Disk, { environmentFile }: ServiceKind, settings: Settings): Promise<void> {
   const oldText = ((await readText(disk, environmentFile)) ?? "").replace(/(?<=[^\n])$/, "\n");
-  const lines = Object.entries(settings).map(([name, value]) => formatAssignment(variableOf(name), value));
+  const lines = Object.entries(settings).map(([name, value]) => formatAssignment(environmentVariableOf(name), value));
   await disk.writeFileAtomic(environmentFile, encode(`${oldText}${savedHeading}\n${lines.join("\n")}\n`));
 }
 
@@ -67,13 +74,13 @@ export async function saveSettings(disk: Disk, { environmentFile }: ServiceKind,
 export async function retireSettings(
   disk: Disk,
   { environmentFile }: ServiceKind,
-  keep: readonly string[],
+  keptSettings: readonly string[],
 ): Promise<"unchanged" | "commented" | "deleted"> {
   const oldText = await readText(disk, environmentFile);
   if (oldText === undefined) return "unchanged";
   const isRetired = (line: string) => {
     const name = /^\s*(WHERRY_\w+)\s*=/.exec(line)?.[1];
-    return name !== undefined && !keep.map(variableOf).includes(name);
+    return name !== undefined && !keptSettings.map(environmentVariableOf).includes(name);
   };
   const lines = oldText.split("\n");
   if (!lines.some(isRetired)) return "unchanged";

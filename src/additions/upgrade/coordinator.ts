@@ -229,9 +229,9 @@ class Step {
     const cluster = this.#cluster;
     const { id, backup } = this.#upgrade;
     const soakMs = soakMsOf(node, this.#upgrade);
-    const limitMs = 2 * this.#timeoutMs + soakMs + shutdownMs;
+    const timeoutMs = 2 * this.#timeoutMs + soakMs + shutdownMs;
     let readySinceMs: number | undefined;
-    await this.#retryUntil("it did not come back; check that host", limitMs, async () => {
+    await this.#retryUntil("it did not come back; check that host", timeoutMs, async () => {
       const sinceMs = readySinceMs ?? cluster.clock.monotonicMs();
       readySinceMs = undefined;
       const status = await cluster.call(node, { type: "status" });
@@ -253,9 +253,9 @@ class Step {
   }
 
   /** Retries `action` until it succeeds. After `limitMs`, throws TimedOut with a message that starts with `failure`. */
-  async #retryUntil<T>(failure: string, limitMs: number, action: () => Promise<T>): Promise<T> {
+  async #retryUntil<T>(failure: string, timeoutMs: number, action: () => Promise<T>): Promise<T> {
     const { clock } = this.#cluster;
-    const deadlineMs = clock.monotonicMs() + limitMs;
+    const deadlineMs = clock.monotonicMs() + timeoutMs;
     for (;;) {
       this.#signal.throwIfAborted();
       try {
@@ -264,7 +264,7 @@ class Step {
         const isFinal = error instanceof StatusError && (error.code === 422 || error.reason === "VersionTooOld");
         if (isFinal || error instanceof UpgradeFailed) throw error;
         if (clock.monotonicMs() >= deadlineMs)
-          throw new TimedOut(`${failure} (after ${limitMs / 1000} s: ${describeError(error)})`);
+          throw new TimedOut(`${failure} (after ${timeoutMs / 1000} s: ${describeError(error)})`);
       }
       await sleep(clock, pollMs, this.#signal);
     }

@@ -67,7 +67,7 @@ export async function readBackup(
   // Fail on an unreadable file before prompting for a passphrase.
   const first = await content.next();
   const allChunks = async function* () {
-    for (let piece = first; piece.done !== true; piece = await content.next()) yield piece.value;
+    for (let chunk = first; chunk.done !== true; chunk = await content.next()) yield chunk.value;
   };
   const decryption = await readDecryptionKey(cli, flags);
   return { ...(await readArchive(path, await decryptBackup(path, allChunks(), decryption), options)), decryption };

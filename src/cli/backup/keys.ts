@@ -96,8 +96,8 @@ async function passphraseOf(
 async function* readHiddenLines({ env }: Cli): AsyncGenerator<string> {
   const decoder = new TextDecoder();
   let line = "";
-  for await (const piece of env.terminal.input())
-    for (const key of decoder.decode(piece, { stream: true })) {
+  for await (const chunk of env.terminal.input())
+    for (const key of decoder.decode(chunk, { stream: true })) {
       if (key === "\u0003") throw new BackupError("interrupted: nothing was changed");
       if (key === "\r" || key === "\n") {
         yield line;

@@ -171,7 +171,7 @@ async function checkSpace(cli: Cli, plan: ClusterPlan, dataDir: string): Promise
       `${subject} ${formatBytes(spaceNeeded(bytes))}, and ${directory} has ${formatBytes(free)} free, so nothing was restored. Mount a larger disk there, or map some nodes to other hosts`,
     );
   };
-  const storage =
+  const storageDirectory =
     cli.env.environment.WHERRY_DEFAULT_LOCAL_STORAGE_PATH ||
     (await findLocalNode(cli.env, { dataDir })).settings["default-local-storage-path"] ||
     `${dataDir}/storage`;
@@ -180,8 +180,8 @@ async function checkSpace(cli: Cli, plan: ClusterPlan, dataDir: string): Promise
       !isReplicated(volume) && imageVolumeOf(volume) === undefined && isRestoredHere(plan, oldNode),
   );
   // If this host still has volume directories, they are kept instead of restored, so skip the check.
-  if ((await files.list(storage)).some((name) => name.startsWith("pvc-"))) return;
-  await check("the volumes need", storage, totalBytes(localVolumes));
+  if ((await files.list(storageDirectory)).some((name) => name.startsWith("pvc-"))) return;
+  await check("the volumes need", storageDirectory, totalBytes(localVolumes));
   for (const { title, path, oldNode, bytes = 0 } of plan.paths)
     if (isRestoredHere(plan, oldNode) && !(await hasData(cli, path))) await check(`the ${title} needs`, path, bytes);
 }

@@ -56,15 +56,15 @@ export async function openSource(
     throw new UsageError(`--at chooses among the backups in a directory or bucket, and ${location} is not one`);
   const archives = await Archives.open(cli, files === undefined ? directoryOf(location) : location, flags);
   if (files === undefined) return archives.source(baseName(location));
-  const {
-    name,
-    otherClusterArchives: foreign,
-    undecryptableArchives: locked,
-  } = await chooseBackup({ source: location, files, atMs: flags.at, clusterUid }, archives);
-  await archives.rejectLockedFromSameCluster(locked, name);
-  if (foreign.length > 0) await cli.warn(`Ignoring newer backups of another cluster: ${foreign.join(", ")}`);
-  if (locked.length > 0)
-    await cli.warn(`WARNING: ignoring newer backups that this key does not open: ${locked.join(", ")}`);
+  const { name, otherClusterArchives, undecryptableArchives } = await chooseBackup(
+    { source: location, files, atMs: flags.at, clusterUid },
+    archives,
+  );
+  await archives.rejectUndecryptableFromSameCluster(undecryptableArchives, name);
+  if (otherClusterArchives.length > 0)
+    await cli.warn(`Ignoring newer backups of another cluster: ${otherClusterArchives.join(", ")}`);
+  if (undecryptableArchives.length > 0)
+    await cli.warn(`WARNING: ignoring newer backups that this key does not open: ${undecryptableArchives.join(", ")}`);
   const openOther = async (other: string): Promise<OpenedSource> => {
     await cli.warn(`Using ${other}, the backup of ${parseBackupName(other)?.created}`);
     return { ...(await archives.source(other)), openOther };
@@ -109,10 +109,10 @@ class Archives implements ArchiveReader {
    * Throws if one of the `locked` backups, which the user's key cannot decrypt, belongs to the same cluster as the
    * `chosen` backup. It does if the chosen backup's restic password opens its manifest.
    */
-  async rejectLockedFromSameCluster(locked: readonly string[], chosen: string): Promise<void> {
-    if (locked.length === 0) return;
+  async rejectUndecryptableFromSameCluster(undecryptableArchives: readonly string[], chosen: string): Promise<void> {
+    if (undecryptableArchives.length === 0) return;
     const password = passwordIn((await this.#read(chosen)).backup, this.#cli.env.random);
-    for (const name of locked) {
+    for (const name of undecryptableArchives) {
       const manifest = password && (await tryReadManifest(this.#destination, name, password));
       // Reading the archive throws the wrong-key error.
       if (manifest && !(manifest instanceof BackupError)) await this.#read(name);

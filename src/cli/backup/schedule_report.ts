@@ -11,10 +11,10 @@ const sizeText = (bytes: number) =>
   formatQuantity(quantityOf(bytes, bytes % 1024 ** 2 === 0 ? "BinarySI" : "DecimalSI"));
 
 export async function printSettings(cli: Cli, schedule: BackupSchedule): Promise<void> {
-  const { volumes, seal } = schedule;
+  const { volumes, seal: encryption } = schedule;
   await cli.print(`"${schedule.schedule}" to ${schedule.to}, ${describeRetention(schedule)} are kept`);
   const contents = !volumes ? "only objects" : `volume data, ${volumes.bindMounts ? "with" : "without"} bind mounts`;
-  const key = "passphrase" in seal ? "with a passphrase" : `to ${seal.recipients.join(", ")}`;
+  const key = "passphrase" in encryption ? "with a passphrase" : `to ${encryption.recipients.join(", ")}`;
   await cli.print(`saves ${contents}; encrypted ${key}`);
   const { memoryLimitBytes, commandLimitMs, dumpLimitBytes } = volumes || {};
   const limits = [

@@ -98,13 +98,13 @@ const section = (heading: string, lines: readonly string[]): string[] =>
  */
 function checkManifestItems(items: readonly ManifestItem[], snapshots: readonly Snapshot[] | undefined): Verification {
   const intact: string[] = [];
-  const faults: string[] = [];
+  const problems: string[] = [];
   for (const { title, snapshot, gap, excludes } of items) {
     const id = `snapshot ${snapshot?.id.slice(0, 8)}`;
     if (snapshot !== undefined && snapshots?.some((found) => found.id.startsWith(snapshot.id)) === false)
-      faults.push(`${title}: LOST: its ${id} is no longer in the repository`);
+      problems.push(`${title}: LOST: its ${id} is no longer in the repository`);
     else if (gap?.cause === "failed")
-      faults.push(`${title}: ${snapshot ? "INCONSISTENT" : "NOT SAVED"}: ${gap.reason}`);
+      problems.push(`${title}: ${snapshot ? "INCONSISTENT" : "NOT SAVED"}: ${gap.reason}`);
     else if (snapshot !== undefined) intact.push(`${title} (${id})${describeExcludes(excludes)}`);
   }
   const lines = [
@@ -113,9 +113,9 @@ function checkManifestItems(items: readonly ManifestItem[], snapshots: readonly 
       "Left out:",
       describeLeftOut(items).map(({ text }) => text),
     ),
-    ...section("Missing or inconsistent (use another backup for these):", faults),
+    ...section("Missing or inconsistent (use another backup for these):", problems),
   ];
-  return { isComplete: faults.length === 0, lines };
+  return { isComplete: problems.length === 0, lines };
 }
 
 /**

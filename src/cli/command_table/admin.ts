@@ -1,6 +1,6 @@
 import type { CommandEntry } from "./entry.ts";
 
-export const nodeCommands: readonly CommandEntry[] = [
+export const adminCommands: readonly CommandEntry[] = [
   {
     name: "status",
     group: "node",

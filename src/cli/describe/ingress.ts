@@ -5,7 +5,7 @@ import { type IngressBackend, ingressKind } from "../../kinds/networking/ingress
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import { eventLines } from "./events.ts";
 import { annotationLines, pairLines } from "./lines.ts";
-import { endpointsOf } from "./service.ts";
+import { endpointFormatterOf } from "./service.ts";
 import type { DescribeTarget } from "./target.ts";
 
 export async function describeIngress(target: DescribeTarget): Promise<string[]> {
@@ -54,7 +54,7 @@ async function backendText(
     const { spec } = await readObject(api, serviceKind, namespace, service.name);
     const portName =
       (spec.ports ?? []).find((servicePort) => servicePort.name === port || servicePort.port === port)?.name ?? "";
-    return `${title} (${(await endpointsOf(api, namespace, service.name))(portName)})`;
+    return `${title} (${(await endpointFormatterOf(api, namespace, service.name))(portName)})`;
   } catch (error) {
     if (!isNotFound(error)) throw error;
     return `${title} (<error: services "${service.name}" not found>)`;

@@ -17,7 +17,7 @@ export function sumOf(quantities: readonly Quantity[]): Quantity {
 }
 
 /** `part` as a percentage of `whole`, rounded down. Returns 0 if `whole` is zero. */
-export function percentOf(part: Quantity, whole: Quantity): number {
-  const total = milliValue(whole);
+export function percentOf(part: Quantity, capacity: Quantity): number {
+  const total = milliValue(capacity);
   return total > 0 ? Math.trunc((milliValue(part) / total) * 100) : 0;
 }

@@ -12,7 +12,7 @@ const maxShownEndpoints = 3;
 
 export async function describeService({ api, namespace, name, nowMs }: DescribeTarget): Promise<string[]> {
   const { metadata, spec } = await readObject(api, serviceKind, namespace, name);
-  const endpoints = await endpointsOf(api, namespace, name);
+  const endpoints = await endpointFormatterOf(api, namespace, name);
   const selector = selectorString({ matchLabels: { ...spec.selector } });
   const lines = [
     `Name:\t${metadata.name}`,
@@ -44,7 +44,7 @@ export async function describeService({ api, namespace, name, nowMs }: DescribeT
 }
 
 /** Returns a function that formats the ready addresses of a Service port, given the port's name. */
-export async function endpointsOf(
+export async function endpointFormatterOf(
   api: ApiConnection,
   namespace: string | undefined,
   name: string,

@@ -4,18 +4,22 @@ import type { Cli } from "../cli.ts";
 import { UsageError } from "../errors.ts";
 
 /** Runs the automatic fixes, and prompts before each fix unless `yes` is set. Returns the findings that remain. */
-export async function applyFixes(cli: Cli, findings: readonly Finding[], yes: boolean): Promise<readonly Finding[]> {
+export async function applyFixes(
+  cli: Cli,
+  findings: readonly Finding[],
+  skipsPrompts: boolean,
+): Promise<readonly Finding[]> {
   const { terminal, hostInspector } = cli.env;
   const fixable = findings.filter(({ autoFixable }) => autoFixable);
   if (fixable.length === 0) {
     if (findings.length > 0) await cli.print("None of these problems can be fixed automatically.");
     return findings;
   }
-  if (!yes && !terminal.inputIsTerminal)
+  if (!skipsPrompts && !terminal.inputIsTerminal)
     throw new UsageError(
       "--fix asks for confirmation, but stdin is not a terminal: add --yes to apply the fixes without asking",
     );
-  const answers = yes ? undefined : readLines(terminal.input());
+  const answers = skipsPrompts ? undefined : readLines(terminal.input());
   const fixed = new Set<Finding>();
   for (const finding of fixable) {
     await cli.print(`\n${finding.finding}\n  ${finding.command}`);

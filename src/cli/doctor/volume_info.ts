@@ -26,8 +26,8 @@ const trashTimeoutMs = 3000;
  */
 export async function readKeptData(cli: Cli): Promise<KeptData[]> {
   const cluster = await volumeCluster(cli);
-  const read = async (withSizes: boolean, limitMs: number) => {
-    const { signal, cancel } = abortAfter(cluster.clock, limitMs);
+  const read = async (withSizes: boolean, timeoutMs: number) => {
+    const { signal, cancel } = abortAfter(cluster.clock, timeoutMs);
     const { deletions } = await listDeletions(cluster, withSizes, signal).finally(cancel);
     return deletions.flatMap(({ id, kind, namespace, name, entries }) =>
       entries.flatMap(({ keptBecause, nodeName: node, bytes, disk }) => {

@@ -12,7 +12,7 @@ const magicNumbers = { gzip: "1f8b08", zstd: "28b52ffd", xz: "fd377a585a00", bzi
  * commands, because Bun does not support them.
  */
 export async function* decompress(
-  programs: CommandRunner,
+  commandRunner: CommandRunner,
   read: () => AsyncIterable<Uint8Array>,
 ): AsyncGenerator<Uint8Array> {
   let head = "";
@@ -29,7 +29,7 @@ export async function* decompress(
       yield* pipeline(Readable.from(read(), { objectMode: false }), decoder, () => {});
       return;
     }
-    const child = programs.start(format, ["-dc"], read());
+    const child = commandRunner.start(format, ["-dc"], read());
     yield* child.output;
     await waitForSuccess(child, `run ${format}`);
   } catch (error) {

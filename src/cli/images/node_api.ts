@@ -9,16 +9,16 @@ async function call(
   cli: Cli,
   node: string,
   method: "GET" | "POST",
-  values: Record<string, string>,
+  parameters: Record<string, string>,
   timeoutMs = 30_000,
 ) {
   const { api } = await cli.session();
-  const limit = abortAfter(cli.env.clock, timeoutMs);
+  const timeout = abortAfter(cli.env.clock, timeoutMs);
   try {
     const path = `/api/v1/nodes/${encodeURIComponent(node)}/proxy/wherry/v1/images`;
-    return await api.json({ method, path, query: query(values) }, limit.signal);
+    return await api.json({ method, path, query: query(parameters) }, timeout.signal);
   } finally {
-    limit.cancel();
+    timeout.cancel();
   }
 }
 

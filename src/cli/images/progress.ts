@@ -12,15 +12,15 @@ export async function* withProgress(
 ): AsyncGenerator<Uint8Array> {
   const { clock, terminal } = cli.env;
   const startMs = clock.monotonicMs();
-  let sent = 0;
-  let drawnMs = Number.NEGATIVE_INFINITY;
+  let sentBytes = 0;
+  let drawnAtMs = Number.NEGATIVE_INFINITY;
   for await (const chunk of bytes) {
     yield chunk;
-    sent += chunk.length;
+    sentBytes += chunk.length;
     const nowMs = clock.monotonicMs();
-    if (!terminal.outputIsTerminal || nowMs - drawnMs < redrawIntervalMs) continue;
-    drawnMs = nowMs;
-    await terminal.writeError(`\r${progressText(label, sent, totalBytes, nowMs - startMs)}\u001b[K`);
+    if (!terminal.outputIsTerminal || nowMs - drawnAtMs < redrawIntervalMs) continue;
+    drawnAtMs = nowMs;
+    await terminal.writeError(`\r${progressText(label, sentBytes, totalBytes, nowMs - startMs)}\u001b[K`);
   }
   await clearProgress(cli);
 }
@@ -30,11 +30,13 @@ export async function clearProgress({ env: { terminal } }: Cli): Promise<void> {
 }
 
 /** Formats progress, such as "n1: 45.0 of 120.0 MB, 11.2 MB/s, 7 s left". */
-export function progressText(label: string, sent: number, total: number, elapsedMs: number): string {
-  const expected = Math.max(sent, total);
-  const rate = elapsedMs <= 0 ? 0 : (sent / elapsedMs) * 1000;
+export function progressText(label: string, sentBytes: number, total: number, elapsedMs: number): string {
+  const expected = Math.max(sentBytes, total);
+  const rate = elapsedMs <= 0 ? 0 : (sentBytes / elapsedMs) * 1000;
   // Omit the rate in the first second, when connection setup distorts it.
   const estimate =
-    rate === 0 || elapsedMs < 1000 ? "" : `, ${megabytes(rate)} MB/s, ${Math.ceil((expected - sent) / rate)} s left`;
-  return `${label}: ${megabytes(sent)} of ${megabytes(expected)} MB${estimate}`;
+    rate === 0 || elapsedMs < 1000
+      ? ""
+      : `, ${megabytes(rate)} MB/s, ${Math.ceil((expected - sentBytes) / rate)} s left`;
+  return `${label}: ${megabytes(sentBytes)} of ${megabytes(expected)} MB${estimate}`;
 }

@@ -55,8 +55,11 @@ export async function pushImage(cli: Cli, name: string, hosts: readonly DockerHo
   let isNew = false;
   for (const destination of await destinationsOf(cli, contents, daemons, daemons.length < hosts.length)) {
     await send(cli, destination, { image, contents, save });
-    const [earlier, now] = [imagesBeforePush.get(destination.host), await inspectImage(destination.host, image)];
-    isNew ||= earlier === undefined || now === undefined || !haveSameContent(earlier, now);
+    const [imageBefore, imageAfter] = [
+      imagesBeforePush.get(destination.host),
+      await inspectImage(destination.host, image),
+    ];
+    isNew ||= imageBefore === undefined || imageAfter === undefined || !haveSameContent(imageBefore, imageAfter);
   }
   return { isNew };
 }

@@ -19,13 +19,17 @@ export function podSpecPatch({ kind }: AnyObject, spec: object): { readonly spec
 }
 
 /** The containers of a pod or pod template whose names match; "*" is a wildcard. */
-export function selectContainers(object: AnyObject, kind: AnyKind, names: string): readonly DeepReadonly<Container>[] {
+export function selectContainers(
+  object: AnyObject,
+  kind: AnyKind,
+  namePattern: string,
+): readonly DeepReadonly<Container>[] {
   const spec = editablePodSpec(object);
   if (spec === undefined)
     throw new Error(
       `${kind.plural}/${object.metadata?.name} the object is not a pod or does not have a pod template: a ${kind.kind} has no containers`,
     );
-  const pattern = names.split("*").map((part) => part.replace(/[.\\+?^${}()|[\]]/g, "\\$&"));
+  const pattern = namePattern.split("*").map((part) => part.replace(/[.\\+?^${}()|[\]]/g, "\\$&"));
   const nameRegex = new RegExp(`^${pattern.join(".*")}$`);
   return spec.containers.filter(({ name }) => nameRegex.test(name));
 }

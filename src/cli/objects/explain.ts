@@ -58,15 +58,15 @@ export class Schemas {
   }
 
   /** Returns the schema, followed by the schemas that its $ref chain resolves to. */
-  chain(schema: Schema): Schema[] {
+  referenceChain(schema: Schema): Schema[] {
     const ref = referenceOf(schema);
     const found = ref === undefined ? undefined : this.#schemas[ref];
-    return found === undefined ? [schema] : [schema, ...this.chain(Schema.parse(found))];
+    return found === undefined ? [schema] : [schema, ...this.referenceChain(Schema.parse(found))];
   }
 
   /** Resolves references, and descends into array items and map values until it reaches an object or a scalar. */
   elementSchema(schema: Schema): Schema {
-    const resolved = this.chain(schema).at(-1) ?? schema;
+    const resolved = this.referenceChain(schema).at(-1) ?? schema;
     const { items, additionalProperties } = resolved;
     if (items !== undefined) return this.elementSchema(items);
     return typeof additionalProperties === "object" && resolved.properties === undefined
@@ -77,7 +77,7 @@ export class Schemas {
   /** The Go-style type name, such as "[]Container" or "map[string]string". A named scalar is shown as its base type. */
   typeName(schema: Schema): string {
     const ref = referenceOf(schema);
-    const { type, items, additionalProperties } = this.chain(schema).at(-1) ?? schema;
+    const { type, items, additionalProperties } = this.referenceChain(schema).at(-1) ?? schema;
     if (type === "array") return `[]${items === undefined ? "Object" : this.typeName(items)}`;
     if (type !== undefined && type !== "object") return type;
     if (ref !== undefined) return ref.slice(ref.lastIndexOf(".") + 1);
@@ -93,8 +93,11 @@ function referenceOf({ $ref, allOf = [] }: Schema): string | undefined {
 /** The output after the KIND and VERSION lines. `field` is the last segment of the field path, if there is one. */
 export function explainText(schemas: Schemas, schema: Schema, field: string | undefined, recursive: boolean): string {
   const elementSchema = schemas.elementSchema(schema);
-  const descriptions = [...schemas.chain(schema), ...(schema.items === undefined ? [] : schemas.chain(schema.items))]
-    .concat(typeof schema.additionalProperties === "object" ? schemas.chain(schema.additionalProperties) : [])
+  const descriptions = [
+    ...schemas.referenceChain(schema),
+    ...(schema.items === undefined ? [] : schemas.referenceChain(schema.items)),
+  ]
+    .concat(typeof schema.additionalProperties === "object" ? schemas.referenceChain(schema.additionalProperties) : [])
     .flatMap(({ description }) => description || []);
   const values = schema.enum?.map((value) => `    ${value}\n`).join("");
   const head =
@@ -156,10 +159,10 @@ function wrapDescription(text: string): string {
     let remainingText = paragraph;
     while (remainingText.length > width) {
       const lastSpace = remainingText.lastIndexOf(" ", width);
-      const cut = lastSpace > 0 ? lastSpace : remainingText.indexOf(" ", width);
-      if (cut < 0) break;
-      lines.push(remainingText.slice(0, cut).trimEnd());
-      remainingText = remainingText.slice(cut).trimStart();
+      const breakIndex = lastSpace > 0 ? lastSpace : remainingText.indexOf(" ", width);
+      if (breakIndex < 0) break;
+      lines.push(remainingText.slice(0, breakIndex).trimEnd());
+      remainingText = remainingText.slice(breakIndex).trimStart();
     }
     lines.push(remainingText);
   }

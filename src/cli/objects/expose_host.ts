@@ -6,9 +6,9 @@ import { backendsOf } from "../../additions/diagnosis/routing.ts";
 import { imagePortsOf } from "../../additions/wherry_api/deploy/image_ports.ts";
 import { withTcpPort } from "../../additions/wherry_api/networking/exposed_service.ts";
 import {
+  defaultHttpPort,
   hostIngress,
   type NamedPort,
-  obviousHttpPort,
   serviceBackend,
   tcpPortsOf,
 } from "../../additions/wherry_api/networking/host_ingress.ts";
@@ -65,7 +65,7 @@ export function httpPort(
     if (tcp.some(({ port }) => port === requestedPort)) return requestedPort;
     throw new UsageError(`${objectDescription} has no TCP port ${requestedPort}: set --port to one of ${portList}`);
   }
-  const found = obviousHttpPort(tcp);
+  const found = defaultHttpPort(tcp);
   if (found === undefined)
     throw new UsageError(`${objectDescription} has several ports (${portList}): choose the HTTP port with --port`);
   return found.port;
@@ -152,8 +152,10 @@ async function requireServed(cli: Cli, name: string): Promise<void> {
     clock.monotonicMs() + entranceTimeoutMs,
   );
   if (typeof outcome === "string") return;
-  const remove = command(["delete", "ingress", name], namespace);
-  throw new Error(`the Ingress ${name} is not served: ${outcome.problem}. To remove the Ingress, run: ${remove}`);
+  const deleteCommand = command(["delete", "ingress", name], namespace);
+  throw new Error(
+    `the Ingress ${name} is not served: ${outcome.problem}. To remove the Ingress, run: ${deleteCommand}`,
+  );
 }
 
 export const trustInternalCaHint = `To trust the certificate, install the cluster's CA in your browser or system. Print the CA with: wherry get configmap ${internalCaConfigMap.name} -n ${internalCaConfigMap.namespace} -o jsonpath='{.data.ca\\.crt}'`;
@@ -168,8 +170,8 @@ const anyEvent: EventFilter = () => true;
 async function addTls(cli: Cli, name: string, host: string, { tls, port, output, dryRun = "none" }: HostFlags) {
   const { api, namespace } = await cli.session();
   const existing = await readObject(api, ingressKind, namespace, name);
-  const obstacle = tlsObstacle(existing, host, port, tls);
-  if (obstacle !== undefined) throw new Error(`the Ingress ${name} already exists, and ${obstacle}`);
+  const problem = whyTlsCannotBeAdded(existing, host, port, tls);
+  if (problem !== undefined) throw new Error(`the Ingress ${name} already exists, and ${problem}`);
   const { uid, resourceVersion, annotations } = existing.metadata;
   if (annotations?.[tlsAnnotation] === tls) {
     await printChange(cli, anyObject(existing), "unchanged", { output, dryRun });
@@ -195,22 +197,28 @@ async function addTls(cli: Cli, name: string, host: string, { tls, port, output,
  * Returns the reason why TLS cannot be added, as text to follow "the Ingress already exists, and". Returns undefined if
  * it can be added.
  */
-function tlsObstacle(ingress: Observed<Ingress>, host: string, port: number | undefined, tls: TlsMode | undefined) {
+function whyTlsCannotBeAdded(
+  ingress: Observed<Ingress>,
+  host: string,
+  port: number | undefined,
+  tls: TlsMode | undefined,
+) {
   const { name, namespace, annotations } = ingress.metadata;
   const { rules = [], tls: secrets = [] } = ingress.spec;
   const hosts = [...new Set(rules.flatMap((rule) => rule.host || []))];
-  const edit = command(["edit", "ingress", name], namespace);
-  const annotate = command(["annotate", "ingress", name, `${tlsAnnotation}=${tls}`, "--overwrite"], namespace);
-  if (!hosts.includes(host)) return `does not route ${host}. To add or change a host, run: ${edit}`;
+  const editCommand = command(["edit", "ingress", name], namespace);
+  const annotateCommand = command(["annotate", "ingress", name, `${tlsAnnotation}=${tls}`, "--overwrite"], namespace);
+  if (!hosts.includes(host)) return `does not route ${host}. To add or change a host, run: ${editCommand}`;
   const hasSameBackend = backendsOf(ingress).some(
     (candidate) => candidate.name === name && (port === undefined || candidate.port?.number === port),
   );
-  if (!hasSameBackend) return `routes to another Service or port. To change that, run: ${edit}`;
+  if (!hasSameBackend) return `routes to another Service or port. To change that, run: ${editCommand}`;
   if (tls === undefined) return `routes ${host}. To add a certificate, use --tls auto or --tls internal`;
   if (annotations?.[tlsAnnotation] === tls) return undefined;
-  if (hosts.length > 1) return `has several hosts (${hosts.join(", ")}). To use TLS for all of them, run: ${annotate}`;
+  if (hosts.length > 1)
+    return `has several hosts (${hosts.join(", ")}). To use TLS for all of them, run: ${annotateCommand}`;
   if (secrets.length > 0 && annotations?.[tlsAnnotation] === undefined)
-    return `has its own certificate. To let Wherry manage that Secret, run: ${annotate}`;
+    return `has its own certificate. To let Wherry manage that Secret, run: ${annotateCommand}`;
   return undefined;
 }
 

@@ -24,23 +24,23 @@ export interface ReadOptions {
   /** Options for the Compose files among the sources. */
   readonly compose?: ComposeOptions | undefined;
   /** Receives the error for an invalid file or document, and reading continues. If unset, the first error is thrown. */
-  readonly onBroken?: (error: unknown) => void;
+  readonly onError?: (error: unknown) => void;
 }
 
 /** Reads all objects from the given files, directories, URLs and "-" (standard input), in order. Lists are expanded. */
 export async function readManifests(
   cli: Cli,
   sources: readonly string[],
-  { recursive, namespace, selector, compose, onBroken }: ReadOptions,
+  { recursive, namespace, selector, compose, onError }: ReadOptions,
 ): Promise<Manifest[]> {
   const manifests: Manifest[] = [];
   /** The Compose files found so far. They are merged into one project at the end. */
   const composeFiles: { readonly path: string; readonly text: string }[] = [];
   let hasErrors = false;
   const report = (error: unknown) => {
-    if (onBroken === undefined || error instanceof UsageError) throw error;
+    if (onError === undefined || error instanceof UsageError) throw error;
     hasErrors = true;
-    onBroken(error);
+    onError(error);
   };
   for (const source of await splitSources(cli, sources))
     for await (const [path, text] of readSource(cli, source, recursive))
@@ -101,21 +101,21 @@ interface ManifestFlags {
 export async function readManifestsAndErrors(
   cli: Cli,
   { filename, recursive, selector, compose, isOffline }: ManifestFlags,
-): Promise<{ readonly manifests: readonly Manifest[]; readonly broken: readonly unknown[] }> {
+): Promise<{ readonly manifests: readonly Manifest[]; readonly errors: readonly unknown[] }> {
   const { namespace } = await cli.session().catch((error: unknown) => {
     if (isOffline === true) return { namespace: cli.flags.namespace };
     throw error;
   });
-  const broken: unknown[] = [];
-  const onBroken = (error: unknown) => void broken.push(error);
+  const errors: unknown[] = [];
+  const onError = (error: unknown) => void errors.push(error);
   const manifests = await readManifests(cli, filename, {
     recursive: recursive === true,
     namespace,
     selector,
     compose,
-    onBroken,
+    onError,
   });
-  return { manifests, broken };
+  return { manifests, errors };
 }
 
 /** Returns an error formatter for `forEachManifest`. Its messages have the form: error when creating "web.yaml": ... */
@@ -132,8 +132,8 @@ export async function forEachManifest(
   textOf: (error: unknown, source: string) => string,
   work: (manifest: Manifest) => Promise<void>,
 ): Promise<readonly Manifest[]> {
-  const { manifests, broken } = await readManifestsAndErrors(cli, files);
-  let failed = broken.length > 0;
+  const { manifests, errors } = await readManifestsAndErrors(cli, files);
+  let failed = errors.length > 0;
   for (const manifest of manifests) {
     try {
       await work(manifest);
@@ -142,7 +142,7 @@ export async function forEachManifest(
       await cli.warn(textOf(error, manifest.source));
     }
   }
-  for (const error of broken) await cli.warn(formatError(error));
+  for (const error of errors) await cli.warn(formatError(error));
   if (failed) throw new ExitError(1);
   return manifests;
 }
@@ -186,11 +186,11 @@ const isUrl = (source: string) => /^https?:\/\//.test(source);
 
 async function* readSource(cli: Cli, source: string, recursive: boolean): AsyncGenerator<[string, string]> {
   if (source === "-") {
-    const pieces: Uint8Array[] = [];
-    for await (const piece of cli.env.terminal.input()) pieces.push(piece);
+    const chunks: Uint8Array[] = [];
+    for await (const chunk of cli.env.terminal.input()) chunks.push(chunk);
     yield [
       "STDIN",
-      decodeUtf8("standard input", new Uint8Array(await new Blob(pieces.map((p) => Uint8Array.from(p))).arrayBuffer())),
+      decodeUtf8("standard input", new Uint8Array(await new Blob(chunks.map((p) => Uint8Array.from(p))).arrayBuffer())),
     ];
     return;
   }

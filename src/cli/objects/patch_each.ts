@@ -35,11 +35,14 @@ export interface Change {
  * Splits arguments such as "deployment/web app=front tier-" into targets and changes. By default, a change contains "="
  * or ends in "-".
  */
-export function splitChanges(args: readonly string[], isChange = /=|-$/): { targets: string[]; changes: string[] } {
-  const first = args.findIndex((arg, index) => index > 0 && isChange.test(arg));
+export function splitChanges(
+  args: readonly string[],
+  changePattern = /=|-$/,
+): { targets: string[]; changes: string[] } {
+  const first = args.findIndex((arg, index) => index > 0 && changePattern.test(arg));
   const start = first < 0 ? args.length : first;
   const changes = args.slice(start);
-  const stray = changes.find((arg) => !isChange.test(arg));
+  const stray = changes.find((arg) => !changePattern.test(arg));
   if (stray !== undefined) throw new UsageError(`all resources must be specified before the changes: "${stray}"`);
   return { targets: args.slice(0, start), changes };
 }

@@ -7,17 +7,17 @@ import { UsageError } from "../errors.ts";
 export type WaitCondition =
   | { readonly type: "create" }
   | { readonly type: "delete" }
-  | { readonly type: "state"; readonly met: (object: AnyObject) => boolean };
+  | { readonly type: "state"; readonly isMet: (object: AnyObject) => boolean };
 
 export function parseWaitCondition(text: string): WaitCondition {
   const keyword = text.toLowerCase();
   if (keyword === "create" || keyword === "delete") return { type: keyword };
   if (text.startsWith("condition=")) {
     const [name = "", value = "true"] = text.slice("condition=".length).split("=");
-    return { type: "state", met: (object) => hasCondition(object, name, value) };
+    return { type: "state", isMet: (object) => hasCondition(object, name, value) };
   }
   if (text.startsWith("jsonpath="))
-    return { type: "state", met: parseJsonPathCondition(text.slice("jsonpath=".length)) };
+    return { type: "state", isMet: parseJsonPathCondition(text.slice("jsonpath=".length)) };
   throw new UsageError(
     `unrecognized condition: "${text}": --for must be create, delete, condition=NAME[=VALUE] or jsonpath={PATH}[=VALUE]`,
   );

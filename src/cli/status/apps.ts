@@ -45,7 +45,7 @@ interface PrefetchedObjects {
 export async function readApps(
   cli: Cli,
   { pods, services, closedRoutes }: PrefetchedObjects,
-  probes?: ProbeCache,
+  probeCache?: ProbeCache,
 ): Promise<AppsReport | StatusError> {
   const { api } = await cli.session();
   try {
@@ -59,12 +59,12 @@ export async function readApps(
       readList(api, ingressKind, undefined),
     ]);
     const objects = { deployments, statefulSets, daemonSets, replicaSets, jobs, cronJobs, ingresses, pods, services };
-    const [certificates, closedPorts] = await Promise.all([
+    const [ingressChecks, closedPorts] = await Promise.all([
       readIngressChecks(api, ingresses, undefined),
-      findClosedPorts(cli, objects, probes),
+      findClosedPorts(cli, objects, probeCache),
     ]);
     const nowMs = cli.env.clock.now();
-    const apps = clusterApps(objects, nowMs, { ...certificates, closedPorts, closedRoutes });
+    const apps = clusterApps(objects, nowMs, { ...ingressChecks, closedPorts, closedRoutes });
     return { apps, findings: healthFindings(apps, objects, nowMs) };
   } catch (error) {
     if (error instanceof StatusError) return error;

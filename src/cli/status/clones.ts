@@ -8,8 +8,8 @@ import { ageOf } from "../../lib/duration.ts";
  * How long a rejected clone is reported as a problem. After that, it is a warning. A fixed time is used because a
  * rejected clone exits, so there is no way to check whether it still exists.
  */
-const problemMs = 5 * 60_000;
-const warningMs = 24 * 3_600_000;
+const problemPeriodMs = 5 * 60_000;
+const warningPeriodMs = 24 * 3_600_000;
 
 interface NodeWithClone {
   readonly name: string;
@@ -26,10 +26,10 @@ export function cloneReports(nodes: readonly NodeWithClone[], nowMs: number): Cl
   return nodes.flatMap(({ name, clone }) => {
     if (clone === undefined) return [];
     const ageMs = nowMs - Date.parse(clone.refusedAt);
-    if (ageMs >= warningMs) return [];
+    if (ageMs >= warningPeriodMs) return [];
     const message =
       `a second host (${clone.address}) with this node's key was refused ${ageOf(clone.refusedAt, nowMs)} ago. ` +
       "Run wherry uninstall on that clone. If you did not make it, the key is stolen: remove this node";
-    return [{ node: name, message, isProblem: ageMs < problemMs }];
+    return [{ node: name, message, isProblem: ageMs < problemPeriodMs }];
   });
 }

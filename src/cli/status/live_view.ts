@@ -98,8 +98,8 @@ async function problemsText(cli: Cli): Promise<string> {
     // The name comes last, so that a narrow terminal truncates it instead of the other columns.
     return [status, String(restarts), ageOf(creationTimestamp, nowMs), `${namespace}/${name}`].join("\t");
   });
-  const recent = [...events].sort((a, b) => lastSeenMs(b) - lastSeenMs(a)).slice(0, 8);
-  const eventRows = recent.map((event) => {
+  const recentWarnings = [...events].sort((a, b) => lastSeenMs(b) - lastSeenMs(a)).slice(0, 8);
+  const eventRows = recentWarnings.map((event) => {
     const { kind, name } = event.involvedObject;
     const age = ageOf(new Date(lastSeenMs(event)).toISOString(), nowMs);
     return `${age}\t${kind} ${name}: ${printable((event.message ?? "").replaceAll("\n", " "))}`;

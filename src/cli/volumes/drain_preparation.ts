@@ -127,14 +127,14 @@ async function prepareGroup(
   const servers = available.toSorted((a, b) => Number(b === record.standby) - Number(a === record.standby));
   const placementProblems = await whyNotPlaceable(cluster, group, servers);
   const names = group.members.map((member) => member.name);
-  const obstacles = await Promise.all(
+  const serverProblems = await Promise.all(
     servers.map(
       async (server) =>
         whyPinned(group, server) ?? placementProblems.get(server) ?? checkStandby(cluster, server, names),
     ),
   );
-  const target = servers.find((_, index) => obstacles[index] === undefined);
-  if (target === undefined) return [...new Set(obstacles)].join("; ") || "no other server is ready";
+  const target = servers.find((_, index) => serverProblems[index] === undefined);
+  if (target === undefined) return [...new Set(serverProblems)].join("; ") || "no other server is ready";
   if (target !== record.standby || record.state === "Copying")
     return prepareStandby(cluster, name, target, { onProgress, timeoutMs: Math.min(remainingMs(), dayMs) }).then(
       () => undefined,

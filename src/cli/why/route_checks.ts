@@ -29,11 +29,11 @@ export async function readIngressChecks(
   namespace: string | undefined,
 ): Promise<Pick<RouteChecks, "events" | "tlsSecrets">> {
   if (ingresses.length === 0) return {};
-  const readEvents = readList(api, eventKind, namespace, { fieldSelector: ingressEventSelector }).catch(() => []);
-  if (!ingresses.some(requestsCertificate)) return { events: await readEvents };
+  const pendingEvents = readList(api, eventKind, namespace, { fieldSelector: ingressEventSelector }).catch(() => []);
+  if (!ingresses.some(requestsCertificate)) return { events: await pendingEvents };
   const path = resourcePath(secretKind, namespace);
   const [events, secrets] = await Promise.all([
-    readEvents,
+    pendingEvents,
     api
       .json({ method: "GET", path, accept: metadataList, query: query({ fieldSelector: tlsSecretSelector }) })
       .catch(() => undefined),

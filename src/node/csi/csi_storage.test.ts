@@ -145,7 +145,7 @@ test("a driver receives the access mode, pod info, secrets and tokens", async ()
     harbour: { token: "token-of-sailor", expirationTimestamp: expect.any(String) },
   });
   // The driver applies the fsGroup itself.
-  expect(node.files.groups.size).toBe(0);
+  expect(node.files.fsGroups.size).toBe(0);
 });
 
 test.each([
@@ -162,7 +162,7 @@ test.each([
     const uid = await createPod("one", claimVolume("data"), { securityContext: { fsGroup: 70 } });
     await node.until(() => node.isReady("one"), "a ready pod");
     const path = `/data/kubelet/pods/${uid}/volumes/kubernetes.io~csi/data/mount`;
-    expect([...node.files.groups]).toEqual(isApplied ? [[path, 70]] : []);
+    expect([...node.files.fsGroups]).toEqual(isApplied ? [[path, 70]] : []);
   },
 );
 

@@ -33,8 +33,8 @@ const nodeCondition = (type: string) => node.node()?.status.conditions?.find((ea
 
 test("low memory evicts one pod and sets MemoryPressure for five minutes", async () => {
   await startNode(["greedy", "10Mi"], ["modest", "1Gi"]);
-  node.kernelFiles.use("greedy", { cores: 0, memoryBytes: 500 * 2 ** 20 });
-  node.kernelFiles.use("modest", { cores: 0, memoryBytes: 900 * 2 ** 20 });
+  node.kernelFiles.setUsage("greedy", { cores: 0, memoryBytes: 500 * 2 ** 20 });
+  node.kernelFiles.setUsage("modest", { cores: 0, memoryBytes: 900 * 2 ** 20 });
   setFreeMemory(50);
   await node.until(() => node.pod("greedy")?.status.phase === "Failed", "the eviction of the greedy pod");
   // The evicted pod's memory is free again.
@@ -98,7 +98,7 @@ test("a pod is evicted if its emptyDir exceeds its sizeLimit, even if the disk h
   await node.until(() => node.isReady("writer"), "a ready pod");
   await node.clock.advance(60_000);
   expect(node.isReady("writer")).toBe(true);
-  node.diskStats.bytes.set(`/data/kubelet/pods/${uid}/volumes/kubernetes.io~empty-dir/cache`, 6 * 2 ** 20);
+  node.diskStats.usedBytesByPath.set(`/data/kubelet/pods/${uid}/volumes/kubernetes.io~empty-dir/cache`, 6 * 2 ** 20);
   await node.until(() => node.pod("writer")?.status.phase === "Failed", "the eviction");
   expect(node.pod("writer")?.status).toMatchObject({
     reason: "Evicted",
@@ -127,7 +127,7 @@ test("a pod is evicted if its writable layer exceeds its limit", async () => {
   await node.createPod("writer", limitedPod);
   await node.until(() => node.isReady("writer"), "a ready pod");
   const id = node.pod("writer")?.status.containerStatuses?.[0]?.containerID?.replace("docker://", "");
-  node.diskStats.bytes.set(`/var/lib/containerd/${id}`, 6 * 2 ** 20);
+  node.diskStats.usedBytesByPath.set(`/var/lib/containerd/${id}`, 6 * 2 ** 20);
   await node.until(() => node.pod("writer")?.status.reason === "Evicted", "the eviction");
 });
 

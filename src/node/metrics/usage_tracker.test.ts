@@ -19,7 +19,7 @@ async function nodeWithPod() {
 
 test("a pod's usage is available two seconds after its start, and follows changes in load", async () => {
   const { node, usage } = await nodeWithPod();
-  node.kernelFiles.use("web", { cores: 0.5, memoryBytes: 64 << 20 });
+  node.kernelFiles.setUsage("web", { cores: 0.5, memoryBytes: 64 << 20 });
   await node.clock.advance(2000);
   const [newPodUsage] = await usage();
   expect(newPodUsage).toMatchObject({ namespace: "default", name: "web", containers: [{ memoryBytes: 64 << 20 }] });
@@ -27,7 +27,7 @@ test("a pod's usage is available two seconds after its start, and follows change
   expect(newPodUsage.containers[0].cpuNanoCores).toBeGreaterThan(300_000_000);
 
   await node.clock.advance(60_000);
-  node.kernelFiles.use("web", { cores: 2, memoryBytes: 64 << 20 });
+  node.kernelFiles.setUsage("web", { cores: 2, memoryBytes: 64 << 20 });
   await node.clock.advance(30_000);
   const [busyPodUsage] = await usage();
   expect(busyPodUsage.containers[0].cpuNanoCores / 1e9).toBeCloseTo(2, 2);
@@ -50,7 +50,7 @@ test("rates cover at least ten seconds, even if they are requested every second"
 
 test("the history is accurate from the first minute, and outlives the pod", async () => {
   const { node } = await nodeWithPod();
-  node.kernelFiles.use("web", { cores: 0.5, memoryBytes: 64 << 20 });
+  node.kernelFiles.setUsage("web", { cores: 0.5, memoryBytes: 64 << 20 });
   await node.clock.advance(5 * 60_000);
   await node.deletePod("web");
   await node.clock.advance(60_000);

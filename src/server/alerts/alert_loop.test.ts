@@ -226,8 +226,8 @@ test("a test message is sent once and reported, even if its target is slow", () 
     });
     await harness.advance(0.5);
     // `trial` holds the results of the test message.
-    const { trial } = readReport((await client.get(configMapKind, alertsObject)).data);
-    expect(trial?.results).toEqual([{ to: "webhook at hooks.example.com" }, { to: "mail to ops@example.com" }]);
+    const { testResult } = readReport((await client.get(configMapKind, alertsObject)).data);
+    expect(testResult?.results).toEqual([{ to: "webhook at hooks.example.com" }, { to: "mail to ops@example.com" }]);
     expect(harness.requestsTo("hooks")).toHaveLength(1);
   }));
 

@@ -57,7 +57,7 @@ class AlertLoop {
   readonly #notifier: Notifier;
   /** The ConfigMap's data as JSON; "" if it does not exist, and undefined before it is read. */
   #storedJson: string | undefined;
-  #report: AlertReport = { state: undefined, problem: undefined, trial: undefined };
+  #report: AlertReport = { state: undefined, problem: undefined, testResult: undefined };
   #invalidSecretVersion = "";
   #lastEvaluationMs = Number.NEGATIVE_INFINITY;
   #lastHeartbeatMs = Number.NEGATIVE_INFINITY;
@@ -132,10 +132,10 @@ class AlertLoop {
   async #startTest(secret: Observed<Secret>, settings: AlertSettings): Promise<void> {
     const testId = secret.metadata.annotations?.[testAlertAnnotation];
     // `trial` is the result of the last test message, and `trial.asked` is the ID of the request for it.
-    if (testId === undefined || testId === this.#report.trial?.asked || testId === this.#startedTestId) return;
+    if (testId === undefined || testId === this.#report.testResult?.asked || testId === this.#startedTestId) return;
     this.#startedTestId = testId;
     const testDelivery = this.#notifier.sendTest(settings).then((results) => {
-      if (this.#startedTestId === testId) this.#report = { ...this.#report, trial: { asked: testId, results } };
+      if (this.#startedTestId === testId) this.#report = { ...this.#report, testResult: { asked: testId, results } };
     });
     await this.#waitBriefly(testDelivery);
   }
@@ -200,7 +200,7 @@ class AlertLoop {
     if (this.#storedJson !== "") await this.#options.client.delete(configMapKind, alertsObject).catch(ignoreNotFound);
     this.#storedJson = "";
     this.#startedTestId = undefined;
-    this.#report = { state: undefined, problem: undefined, trial: undefined };
+    this.#report = { state: undefined, problem: undefined, testResult: undefined };
     this.#lastEvaluationMs = Number.NEGATIVE_INFINITY;
   }
 }

@@ -76,7 +76,7 @@ test("a node with a full disk keeps running its pods and reporting their status"
       );
     expect(await apiAddresses()).toEqual(["192.0.2.1", "192.0.2.3"]);
 
-    for (const id of second.running()) second.engine.kill(id, 1);
+    for (const id of second.runningContainerIds()) second.engine.kill(id, 1);
     await until("the dead pod is reported", async () => (await statusOf("web")).phase === "Failed");
     await run(client.create(podKind, podOnSecondServer("new")));
     await until("a new pod is started", () => isReady("new"));
@@ -93,7 +93,7 @@ test("a node with a full disk keeps running its pods and reporting their status"
     await until("the API has three endpoints", async () => (await apiAddresses())?.length === 3);
     first.kill();
     await run(client.delete(podKind, inDefaultNamespace("new")));
-    await until("the deleted pod is stopped", async () => second.running().length === 0, 60_000);
+    await until("the deleted pod is stopped", async () => second.runningContainerIds().length === 0, 60_000);
   });
 });
 

@@ -1,6 +1,11 @@
 /** Reads the settings of `wherry up` and `wherry witness` from flags, environment variables and a file. */
 import { z } from "zod";
-import { repeatableSettings, type Settings, settingText, variableOf } from "../../additions/installation/service.ts";
+import {
+  environmentVariableOf,
+  repeatableSettings,
+  type Settings,
+  settingText,
+} from "../../additions/installation/service.ts";
 import { renderHelp, withDefault } from "../../cli/help/render.ts";
 import { textWidth } from "../../cli/output/word_wrap.ts";
 import { didYouMean } from "../../cli/suggestions.ts";
@@ -152,7 +157,7 @@ function fromFlags(command: ServerCommand, argv: readonly string[]): Record<stri
 function fromEnvironment(command: ServerCommand, environment: SettingSources["environment"]): Record<string, unknown> {
   const values: Record<string, unknown> = {};
   for (const { name } of settingsOf(command)) {
-    const value = environment[variableOf(name)];
+    const value = environment[environmentVariableOf(name)];
     if (value !== undefined && value !== "") values[name] = value;
   }
   return values;
@@ -222,7 +227,7 @@ export function readSettings<T>(
         ? String(path)
         : "the restored backup";
   const sourceOf = (name: string) =>
-    name in flags ? `--${name}` : name in variables ? variableOf(name) : `"${name}" in ${fileOf(name)}`;
+    name in flags ? `--${name}` : name in variables ? environmentVariableOf(name) : `"${name}" in ${fileOf(name)}`;
   const parsed = schema.safeParse(merged);
   if (parsed.success) return { values: parsed.data, givenNames: Object.keys(merged), sourceOf };
   const texts = parsed.error.issues.map((issue) => {

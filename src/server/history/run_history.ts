@@ -25,7 +25,7 @@ export function runHistory(
     directory: `${dataDir}/history`,
     maxDays: limits.maxDays,
     maxBytes: limits.maxSizeMb * 1_000_000,
-    recent: (afterRevision) => recentEvents(api.admin, store, afterRevision),
+    readRecentEvents: (afterRevision) => recentEvents(api.admin, store, afterRevision),
   });
   lifecycle.run("history", history.run(lifecycle.stopSignal));
   return historyService({ history, namespaces: () => readNamespaces(api.admin), rpc });

@@ -11,7 +11,7 @@ import { readNodeSetup } from "./node_setup.ts";
 import { releaseService, servicesOf } from "./uninstall_services.ts";
 
 /** `pointer` is the path of the file that records the service's data directory. */
-const { environmentFile, pointer } = nodeService;
+const { environmentFile, pointerFile } = nodeService;
 const joinFlags = ["--server", "https://192.0.2.1:6443", "--token", "0123456789abcdef"];
 const serviceCgroupFiles = { "/proc/self/cgroup": "0::/system.slice/wherry.service\n" };
 
@@ -56,18 +56,21 @@ test.each(["/var/lib/wherry", "/srv/w"])(
     const saved = await readText(disk, environmentFile);
     expect(saved).toContain("WHERRY_POD_NETWORK=wireguard");
     expect(saved).not.toContain("LOG_LEVEL");
-    expect(await readText(disk, pointer)).toBe(`${dataDir}\n`);
+    expect(await readText(disk, pointerFile)).toBe(`${dataDir}\n`);
   },
 );
 
 test.each<[string, Record<string, string>, string?]>([
   ["has a node", { "/var/lib/wherry/cluster-uid": "" }],
-  ["has a node on a disk that is not mounted", { [pointer]: "/mnt/w" }],
+  ["has a node on a disk that is not mounted", { [pointerFile]: "/mnt/w" }],
   ["runs another executable", {}, "/home/me/wherry"],
 ])("another node does not take over a service that %s", async (_, files, executable = "/usr/local/bin/wherry") => {
   const disk = await diskWith({ [unitPath]: unit(), ...files });
   await start(disk, ["--data-dir", "/tmp/other", ...joinFlags], { executable });
-  expect([await readText(disk, environmentFile), await readText(disk, pointer)]).toEqual([undefined, files[pointer]]);
+  expect([await readText(disk, environmentFile), await readText(disk, pointerFile)]).toEqual([
+    undefined,
+    files[pointerFile],
+  ]);
 });
 
 test("--recover from a shell uses the service's data directory, but not its join settings", async () => {
@@ -80,8 +83,8 @@ test("--recover from a shell uses the service's data directory, but not its join
 });
 
 test.each<[Record<string, string>, string[], string]>([
-  [{ [pointer]: "/var/lib/wherry" }, [], "mount it"],
-  [{ [pointer]: "/srv/w" }, [], "Set WHERRY_DATA_DIR=/srv/w"],
+  [{ [pointerFile]: "/var/lib/wherry" }, [], "mount it"],
+  [{ [pointerFile]: "/srv/w" }, [], "Set WHERRY_DATA_DIR=/srv/w"],
   [{ "/var/lib/wherry/cluster-uid": "" }, ["--data-dir", "/srv/typo"], "node is in /var/lib/wherry"],
   [{ "/etc/wherry/witness": "/srv/witness" }, [], "is a witness"],
   [{ "/var/lib/wherry-witness/witness/members": "" }, [], "is a witness"],
@@ -96,7 +99,7 @@ test("the service creates a cluster on a new host, but not after a failed join",
   expect((await start(await diskWith(files), [])).obstacle).toBeUndefined();
   const disk = await diskWith({ [unitPath]: unit() });
   await start(disk, joinFlags, { fails: true });
-  const diskAfterFailedJoin = await diskWith({ ...files, [pointer]: (await readText(disk, pointer)) ?? "" });
+  const diskAfterFailedJoin = await diskWith({ ...files, [pointerFile]: (await readText(disk, pointerFile)) ?? "" });
   expect((await start(diskAfterFailedJoin, [])).obstacle).toContain("has tried to join");
 });
 
@@ -111,10 +114,14 @@ test("logs a setting that was set at the previous start but is missing now", asy
 
 test("uninstall removes the node's role and token, and keeps the host's settings", async () => {
   const text = "HTTPS_PROXY=x\nWHERRY_AGENT=true\nWHERRY_TOKEN=secret\nWHERRY_DATA_DIR=/srv/w\n";
-  const disk = await diskWith({ [unitPath]: unit("up --node-name a"), [environmentFile]: text, [pointer]: "/srv/w" });
+  const disk = await diskWith({
+    [unitPath]: unit("up --node-name a"),
+    [environmentFile]: text,
+    [pointerFile]: "/srv/w",
+  });
   expect(await servicesOf(disk, "/srv/other")).toEqual([]);
   expect(await servicesOf(disk, "/srv/w/")).toEqual([nodeService]);
   expect((await releaseService(disk, nodeService, true)).at(-1)).toContain("still sets node-name.");
   expect(await readText(disk, environmentFile)).toBe("HTTPS_PROXY=x\n#WHERRY_AGENT=true\nWHERRY_DATA_DIR=/srv/w\n");
-  expect(await disk.exists(pointer)).toBe(false);
+  expect(await disk.exists(pointerFile)).toBe(false);
 });

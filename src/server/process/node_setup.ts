@@ -61,7 +61,10 @@ function inheritedFrom(service: Service, dataDir: string, ownSettings: Settings)
   // The transient settings (such as --server and --token) belong together. If the command line has any of them, inherit
   // none of them from the service.
   const replacesTransient = Object.keys(ownSettings).some(isTransient);
-  return { ...without(service.given, (name) => replacesTransient && isTransient(name)), "data-dir": dataDir };
+  return {
+    ...without(service.explicitSettings, (name) => replacesTransient && isTransient(name)),
+    "data-dir": dataDir,
+  };
 }
 
 /**
@@ -129,7 +132,10 @@ export async function readNodeSetup(options: SetupOptions): Promise<NodeSetup> {
       // Write the pointer file before joining. If the join fails, that file stops the service from creating a new
       // cluster.
       if ((isService || setsUpService) && start.server !== undefined && !(await hasNode(serviceDir)))
-        await runOrWarn(log, async () => (await disk.exists(kind.pointer)) || writePointer(disk, kind, start.dataDir));
+        await runOrWarn(
+          log,
+          async () => (await disk.exists(kind.pointerFile)) || writePointer(disk, kind, start.dataDir),
+        );
     },
     afterStart: (start, log) =>
       runOrWarn(log, async () => {
@@ -137,7 +143,7 @@ export async function readNodeSetup(options: SetupOptions): Promise<NodeSetup> {
         isFinished = true;
         await writePointer(disk, kind, start.dataDir);
         if (setsUpService) await save(service, log);
-        const files = [...((await readService(disk, kind))?.files ?? []), kind.pointer];
+        const files = [...((await readService(disk, kind))?.files ?? []), kind.pointerFile];
         await updateRecord(disk, start.dataDir, ({ isSetupPending: _, ...record }) => ({ ...record, files }));
       }),
   };

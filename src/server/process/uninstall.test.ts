@@ -155,8 +155,11 @@ test("upgrade backups and copies of the store are removed", async () => {
 test("the host's witness is removed only if the executable is also removed", async () => {
   const disk = await diskWith({ [unitPath.replace("wherry", "wherry-witness")]: unit("witness") });
   const node = { dataDir: "/nonexistent/wherry", dockerHost: undefined };
-  expect(await directoriesOf({ ...node, program: false }, disk)).toEqual([node.dataDir]);
-  expect(await directoriesOf({ ...node, program: true }, disk)).toEqual([node.dataDir, "/var/lib/wherry-witness"]);
+  expect(await directoriesOf({ ...node, removesBinary: false }, disk)).toEqual([node.dataDir]);
+  expect(await directoriesOf({ ...node, removesBinary: true }, disk)).toEqual([
+    node.dataDir,
+    "/var/lib/wherry-witness",
+  ]);
 });
 
 test("the containers and the network of another node on the host are kept", async () => {

@@ -47,8 +47,11 @@ const containerGraceSeconds = 2;
  * Returns the data directories to remove: the node's, and that of the host's witness if `program` is set. `program`
  * means that the executable is removed too.
  */
-export async function directoriesOf({ dataDir, program }: LocalNode, disk: DiskReader = realDisk): Promise<string[]> {
-  if (!program) return [dataDir];
+export async function directoriesOf(
+  { dataDir, removesBinary }: LocalNode,
+  disk: DiskReader = realDisk,
+): Promise<string[]> {
+  if (!removesBinary) return [dataDir];
   const witness = await findLocalNode({ disk, environment: {} }, {}, witnessService);
   return witness.isService && witness.dataDir !== dataDir ? [dataDir, witness.dataDir] : [dataDir];
 }
@@ -59,11 +62,11 @@ export async function describeHostRemoval(node: LocalNode): Promise<string[]> {
   for (const dataDir of await directoriesOf(node)) {
     const nodeLines = await describeNodeRemoval({ dataDir });
     lines.push(...nodeLines);
-    for (const { unit, pointer } of await servicesOf(realDisk, dataDir))
-      if (nodeLines.length > 0 || existsSync(pointer))
+    for (const { unit, pointerFile } of await servicesOf(realDisk, dataDir))
+      if (nodeLines.length > 0 || existsSync(pointerFile))
         lines.push(`the settings of ${unit}, which is stopped and disabled`);
   }
-  const files = node.program ? await installedFiles() : [];
+  const files = node.removesBinary ? await installedFiles() : [];
   return files.length === 0 ? lines : [...lines, `the installed files: ${files.join(", ")}`];
 }
 
@@ -77,13 +80,13 @@ export async function cleanHost(node: LocalNode, print: (line: string) => Promis
     for (const { unit } of services) await stopService(unit);
     if ((await describeNodeRemoval({ dataDir })).length > 0) await removeNode({ ...node, dataDir }, print);
     for (const kind of services) {
-      for (const line of await releaseService(realDisk, kind, !node.program)) await print(line);
+      for (const line of await releaseService(realDisk, kind, !node.removesBinary)) await print(line);
       // This fails harmlessly if the directory is not empty. It may still hold the file that records the other
       // service's data directory, or the administrator's files.
-      await rmdir(dirname(kind.pointer)).catch(() => undefined);
+      await rmdir(dirname(kind.pointerFile)).catch(() => undefined);
     }
   }
-  if (!node.program) return;
+  if (!node.removesBinary) return;
   const hasFiles = (await installedFiles()).length > 0;
   if (hasFiles) await removeInstallation();
   if (isPackaged()) await print('The Debian package is still installed. To remove it, run "apt remove wherry".');

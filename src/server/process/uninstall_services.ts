@@ -35,7 +35,7 @@ export async function releaseService(disk: Disk, kind: ServiceKind, keepsExecuta
   const result = await retireSettings(disk, kind, retainedSettings);
   if (result === "deleted") lines.push(`Removed ${kind.environmentFile}.`);
   if (result === "commented") lines.push(`Commented out the node's settings in ${kind.environmentFile}.`);
-  await disk.remove(kind.pointer);
+  await disk.remove(kind.pointerFile);
   const service = await readService(disk, kind);
   const remainingSettings = Object.keys(service?.settings ?? {}).filter((name) => !retainedSettings.includes(name));
   if (remainingSettings.length > 0)

@@ -181,7 +181,7 @@ export async function up(argv: readonly string[], version: string): Promise<numb
       installation.cancelRestart();
       exit.resolve(0);
     });
-  void installation.stopping.then(exit.resolve);
+  void installation.shutdownRequested.then(exit.resolve);
   // Keep running if the terminal closes, or if the reader of the log exits.
   process.on("SIGHUP", () => {});
   for (const output of [process.stdout, process.stderr]) output.on("error", () => {});

@@ -91,7 +91,7 @@ export async function witness(argv: readonly string[], version: string): Promise
       shutdown.abort();
       exit.resolve(0);
     });
-  void installation.stopping.then(exit.resolve);
+  void installation.shutdownRequested.then(exit.resolve);
   process.on("SIGHUP", () => {});
   for (const output of [process.stdout, process.stderr]) output.on("error", () => {});
 

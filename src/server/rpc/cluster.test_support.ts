@@ -140,7 +140,7 @@ export class TestNodes {
     this.#servers.set(nodeName, rpc);
     this.#handlers.set(nodeName, rpc.handlers);
     this.#listeners.set(nodeName, http);
-    this.#stops.set(nodeName, () => (nodeName === "n1" ? shutdown.abort() : http.cut()));
+    this.#stops.set(nodeName, () => (nodeName === "n1" ? shutdown.abort() : http.closeAll()));
   }
 
   /**

@@ -9,11 +9,11 @@ import { createHash } from "node:crypto";
 import { Decrypter, Encrypter } from "age-encryption";
 
 const magic = "simulated-age";
-const keysOf = new WeakMap<object, string[]>();
+const keysByInstance = new WeakMap<object, string[]>();
 const digest = (content: Uint8Array | string) => createHash("sha256").update(content).digest("hex");
 
 function addKey(target: object, key: string): void {
-  keysOf.set(target, [...(keysOf.get(target) ?? []), digest(key)]);
+  keysByInstance.set(target, [...(keysByInstance.get(target) ?? []), digest(key)]);
 }
 
 function addNamedKey(prefix: string) {
@@ -46,7 +46,7 @@ function streamOf(produce: () => Promise<Uint8Array>): ReadableStream<Uint8Array
 async function encrypt(this: object, plain: ReadableStream<Uint8Array>): Promise<ReadableStream<Uint8Array>> {
   return streamOf(async () => {
     const content = await readAll(plain);
-    const header = [magic, digest(content), ...(keysOf.get(this) ?? [])].join(" ");
+    const header = [magic, digest(content), ...(keysByInstance.get(this) ?? [])].join(" ");
     return Buffer.concat([Buffer.from(`${header}\n`), content]);
   });
 }
@@ -56,7 +56,7 @@ async function decrypt(this: object, encrypted: ReadableStream<Uint8Array>): Pro
   const headerEnd = file.indexOf("\n");
   const [format, checksum, ...keys] = file.subarray(0, headerEnd).toString().split(" ");
   if (format !== magic) throw new Error("invalid version");
-  if (!keysOf.get(this)?.some((key) => keys.includes(key)))
+  if (!keysByInstance.get(this)?.some((key) => keys.includes(key)))
     throw new Error("no identity matched any of the file's recipients");
   return streamOf(async () => {
     const content = file.subarray(headerEnd + 1);

@@ -156,7 +156,7 @@ describe("A power cut of the simulated disk", () => {
       if (sync) await disk.syncDirectory("/d");
       disk.cutPower();
       expect(await codeOf(file.write(0, bytes("x")))).toBe("EIO");
-      disk.restore();
+      disk.restorePower();
       const [name] = await disk.list("/d");
       const content = await disk.readFile(`/d/${name}`);
       // The write touches three sectors of 512 bytes.

@@ -71,8 +71,8 @@ function partsOf(change: UnsyncedChange): UnsyncedChange[] {
  */
 export class SimulatedDisk implements Disk {
   readonly #random: Random;
-  readonly #names = new Map<string, Content>();
-  readonly #durableNames = new Map<string, Content>();
+  readonly #filesByPath = new Map<string, Content>();
+  readonly #durableFilesByPath = new Map<string, Content>();
   readonly #directories = new Set<string>(["/"]);
   #nameChanges: NameChange[] = [];
   /** Incremented by each power cut or kill, which invalidates all open files. */
@@ -81,7 +81,7 @@ export class SimulatedDisk implements Disk {
   #syncFailures = 0;
   capacityBytes: number;
   /** The number of mutating calls so far. `cutPowerAt` refers to this count. */
-  operations = 0;
+  operationCount = 0;
   /** Called before each mutating call, after all earlier ones have completed. */
   beforeOperation: (() => void) | undefined;
   /** Cuts the power during the operation with this number. */
@@ -89,9 +89,9 @@ export class SimulatedDisk implements Disk {
   /** Called when `cutPowerAt` triggers, so that the whole host loses power too. */
   onPowerCut: (() => void) | undefined;
   /** If true, every sync reports success and does nothing. Tests use this to verify that data loss is detected. */
-  syncsAreLies = false;
+  ignoresSyncs = false;
   bytesWritten = 0;
-  syncs = 0;
+  syncCount = 0;
   /** The range of a file sync's duration. 0 means that syncs are instant. */
   syncMs: readonly [from: number, to: number] = [0, 0];
   readonly #clock: Clock | undefined;
@@ -104,8 +104,8 @@ export class SimulatedDisk implements Disk {
 
   /** Wipes the disk, as when a host is reinstalled. The disk must not be in use. */
   erase(): void {
-    this.#names.clear();
-    this.#durableNames.clear();
+    this.#filesByPath.clear();
+    this.#durableFilesByPath.clear();
     this.#directories.clear();
     this.#directories.add("/");
     this.#nameChanges = [];
@@ -115,10 +115,10 @@ export class SimulatedDisk implements Disk {
   restoreFrom(image: SimulatedDisk): void {
     this.erase();
     for (const directory of image.#directories) this.#directories.add(directory);
-    for (const [path, { visible, mode }] of image.#names) {
+    for (const [path, { visible, mode }] of image.#filesByPath) {
       const content: Content = { visible: visible.slice(), durable: visible.slice(), pending: [], mode };
-      this.#names.set(path, content);
-      this.#durableNames.set(path, content);
+      this.#filesByPath.set(path, content);
+      this.#durableFilesByPath.set(path, content);
     }
   }
 
@@ -160,7 +160,7 @@ export class SimulatedDisk implements Disk {
   imageAfterPowerCut(survives: (item: number) => boolean, random: Random): SimulatedDisk {
     const image = new SimulatedDisk({ random, capacityBytes: this.capacityBytes });
     for (const directory of this.#directories) image.#directories.add(directory);
-    const names = new Map(this.#durableNames);
+    const names = new Map(this.#durableFilesByPath);
     let item = 0;
     for (const { changes, directories } of this.#nameChanges) {
       if (survives(item++)) {
@@ -183,15 +183,15 @@ export class SimulatedDisk implements Disk {
     for (const [path, content] of names) {
       const after = contentsAfterCut.get(content);
       if (after === undefined) continue;
-      image.#names.set(path, after);
-      image.#durableNames.set(path, after);
+      image.#filesByPath.set(path, after);
+      image.#durableFilesByPath.set(path, after);
     }
     return image;
   }
 
   /** Every file that has a name now, or could have one after a power cut. */
   #contents(): Set<Content> {
-    const contents = new Set([...this.#names.values(), ...this.#durableNames.values()]);
+    const contents = new Set([...this.#filesByPath.values(), ...this.#durableFilesByPath.values()]);
     for (const { changes } of this.#nameChanges)
       for (const [, content] of changes) if (content !== undefined) contents.add(content);
     return contents;
@@ -199,7 +199,7 @@ export class SimulatedDisk implements Disk {
 
   usedBytes(): number {
     let used = 0;
-    for (const content of new Set(this.#names.values())) used += content.visible.length;
+    for (const content of new Set(this.#filesByPath.values())) used += content.visible.length;
     return used;
   }
 
@@ -220,7 +220,7 @@ export class SimulatedDisk implements Disk {
   }
 
   /** Restores the power, and decides which unsynced changes survived. */
-  restore(): void {
+  restorePower(): void {
     if (!this.#down) this.cutPower();
     for (const { changes, directories } of this.#nameChanges) {
       if (this.#random.fraction() < 0.5) {
@@ -229,14 +229,14 @@ export class SimulatedDisk implements Disk {
         continue;
       }
       for (const [path, content] of changes) {
-        if (content === undefined) this.#durableNames.delete(path);
-        else this.#durableNames.set(path, content);
+        if (content === undefined) this.#durableFilesByPath.delete(path);
+        else this.#durableFilesByPath.set(path, content);
       }
     }
     this.#nameChanges = [];
-    this.#names.clear();
-    for (const [path, content] of this.#durableNames) this.#names.set(path, content);
-    for (const content of new Set(this.#names.values())) this.#resolveUnsyncedWrites(content);
+    this.#filesByPath.clear();
+    for (const [path, content] of this.#durableFilesByPath) this.#filesByPath.set(path, content);
+    for (const content of new Set(this.#filesByPath.values())) this.#resolveUnsyncedWrites(content);
     this.cutPowerAt = undefined;
     this.#down = false;
   }
@@ -273,8 +273,8 @@ export class SimulatedDisk implements Disk {
   #countOperation(action: string, path: string): boolean {
     this.#throwIfDown(action, path);
     this.beforeOperation?.();
-    this.operations++;
-    return this.operations === this.cutPowerAt;
+    this.operationCount++;
+    return this.operationCount === this.cutPowerAt;
   }
 
   #failWithPowerCut(action: string, path: string): never {
@@ -284,15 +284,15 @@ export class SimulatedDisk implements Disk {
   }
 
   #content(action: string, path: string): Content {
-    const content = this.#names.get(path);
+    const content = this.#filesByPath.get(path);
     if (content === undefined) throw new DiskError(action, path, "ENOENT");
     return content;
   }
 
   #setNames(changes: NameChange["changes"], path: string, directories?: NameChange["directories"]): void {
     for (const [name, content] of changes) {
-      if (content === undefined) this.#names.delete(name);
-      else this.#names.set(name, content);
+      if (content === undefined) this.#filesByPath.delete(name);
+      else this.#filesByPath.set(name, content);
     }
     this.#nameChanges.push({
       directory: directoryOf(path),
@@ -304,7 +304,7 @@ export class SimulatedDisk implements Disk {
   async open(path: string, options?: { readonly create?: boolean | "new" }): Promise<DiskFile> {
     this.#throwIfDown("open", path);
     const create = options?.create ?? false;
-    let content = this.#names.get(path);
+    let content = this.#filesByPath.get(path);
     if (content !== undefined && create === "new") throw new DiskError("open", path, "EEXIST");
     if (content === undefined) {
       if (create === false || !this.#directories.has(directoryOf(path))) throw new DiskError("open", path, "ENOENT");
@@ -351,7 +351,7 @@ export class SimulatedDisk implements Disk {
       },
       sync: async () => {
         const isPowerCut = beginMutation("sync");
-        this.syncs++;
+        this.syncCount++;
         if (syncFailed) throw new DiskError("sync", path, "EIO", new Error("an earlier sync has failed"));
         if (isPowerCut) this.#failWithPowerCut("sync", path);
         // This sync does not cover later writes.
@@ -368,7 +368,7 @@ export class SimulatedDisk implements Disk {
           if (this.#random.fraction() < 0.5) content.pending = [];
           throw new DiskError("sync", path, "EIO");
         }
-        if (this.syncsAreLies) return;
+        if (this.ignoresSyncs) return;
         const stillPending: UnsyncedChange[] = [];
         for (const pending of content.pending) {
           if (covered.has(pending)) content.durable = apply(content.durable, pending);
@@ -421,7 +421,7 @@ export class SimulatedDisk implements Disk {
     if (!this.#directories.has(directory)) throw new DiskError("list", directory, "ENOENT");
     const prefix = directory === "/" ? "/" : `${directory}/`;
     const names = new Set<string>();
-    for (const path of [...this.#names.keys(), ...this.#directories]) {
+    for (const path of [...this.#filesByPath.keys(), ...this.#directories]) {
       const name = path.startsWith(prefix) ? path.slice(prefix.length) : "";
       if (name !== "") names.add(name.split("/")[0] ?? name);
     }
@@ -454,11 +454,13 @@ export class SimulatedDisk implements Disk {
   /** As in rename(2), the target must be missing or an empty directory. */
   #renameDirectory(from: string, to: string): void {
     const isInside = (path: string, directory: string) => path === directory || path.startsWith(`${directory}/`);
-    const isTargetNonEmpty = [...this.#names.keys(), ...this.#directories].some((path) => path.startsWith(`${to}/`));
+    const isTargetNonEmpty = [...this.#filesByPath.keys(), ...this.#directories].some((path) =>
+      path.startsWith(`${to}/`),
+    );
     if (isTargetNonEmpty) throw new DiskError("rename", to, "ENOTEMPTY");
     const renamedPathOf = (path: string) => `${to}${path.slice(from.length)}`;
     const changes: [string, Content | undefined][] = [];
-    for (const [path, content] of [...this.#names])
+    for (const [path, content] of [...this.#filesByPath])
       if (isInside(path, from)) changes.push([path, undefined], [renamedPathOf(path), content]);
     const removed = [...this.#directories].filter((path) => isInside(path, from));
     const added = removed.map(renamedPathOf).filter((path) => !this.#directories.has(path));
@@ -469,7 +471,7 @@ export class SimulatedDisk implements Disk {
 
   async remove(path: string): Promise<void> {
     this.#throwIfDown("remove", path);
-    if (!this.#names.has(path)) return;
+    if (!this.#filesByPath.has(path)) return;
     const isPowerCut = this.#countOperation("remove", path);
     this.#setNames([[path, undefined]], path);
     if (isPowerCut) this.#failWithPowerCut("remove", path);
@@ -479,7 +481,7 @@ export class SimulatedDisk implements Disk {
     const isPowerCut = this.#countOperation("sync directory", path);
     if (!this.#directories.has(path)) throw new DiskError("sync directory", path, "ENOENT");
     if (isPowerCut) this.#failWithPowerCut("sync directory", path);
-    if (this.syncsAreLies) return;
+    if (this.ignoresSyncs) return;
     const unsynced: NameChange[] = [];
     for (const change of this.#nameChanges) {
       if (change.directory !== path) {
@@ -487,8 +489,8 @@ export class SimulatedDisk implements Disk {
         continue;
       }
       for (const [name, content] of change.changes) {
-        if (content === undefined) this.#durableNames.delete(name);
-        else this.#durableNames.set(name, content);
+        if (content === undefined) this.#durableFilesByPath.delete(name);
+        else this.#durableFilesByPath.set(name, content);
       }
     }
     this.#nameChanges = unsynced;
@@ -496,6 +498,6 @@ export class SimulatedDisk implements Disk {
 
   async exists(path: string): Promise<boolean> {
     this.#throwIfDown("stat", path);
-    return this.#names.has(path) || this.#directories.has(path);
+    return this.#filesByPath.has(path) || this.#directories.has(path);
   }
 }

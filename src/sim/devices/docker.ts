@@ -60,7 +60,7 @@ export class SimDocker implements SimDaemon {
   /** The injected failures by operation. `share` is the probability, from 0 to 1, that a call fails. */
   readonly #faults = new Map<
     Verb,
-    { readonly share: number; readonly code: RuntimeErrorCode; readonly hangMs: number }
+    { readonly probability: number; readonly code: RuntimeErrorCode; readonly hangMs: number }
   >();
   readonly #note: (text: string) => void;
   #sequence = 0;
@@ -140,7 +140,7 @@ export class SimDocker implements SimDaemon {
   }
 
   /** Makes the daemon respond again after `becomeUnavailable`. */
-  comeBack(): void {
+  becomeAvailable(): void {
     this.#available = true;
   }
 
@@ -168,7 +168,7 @@ export class SimDocker implements SimDaemon {
   }
 
   /** Removes a sandbox or a container, like `docker rm -f`. A sandbox's containers keep running. */
-  removeByHand(id: string): void {
+  forceRemove(id: string): void {
     const container = this.containers.get(id);
     const sandbox = this.sandboxes.get(id);
     if (container?.state === "running") this.#markExited(container, 137);
@@ -180,26 +180,26 @@ export class SimDocker implements SimDaemon {
   }
 
   /** Makes calls of `verb` fail with probability `share`, after hanging for `hangMs`. */
-  fail(verb: Verb, share: number, code: RuntimeErrorCode = "Unknown", hangMs = 0): void {
-    if (share === 0) this.#faults.delete(verb);
-    else this.#faults.set(verb, { share, code, hangMs });
+  fail(verb: Verb, probability: number, code: RuntimeErrorCode = "Unknown", hangMs = 0): void {
+    if (probability === 0) this.#faults.delete(verb);
+    else this.#faults.set(verb, { probability, code, hangMs });
   }
 
   /** Multiplies all latencies by `factor`. */
-  slow(factor: number): void {
+  setLatencyFactor(factor: number): void {
     this.#latencyFactor = factor;
   }
 
   // The SimDaemon interface
 
   /** Simulates a call's latency, between `fromMs` and `toMs`, and then throws any injected failure. */
-  async begin(verb: Verb, fromMs: number, toMs: number): Promise<void> {
+  async simulateCall(verb: Verb, fromMs: number, toMs: number): Promise<void> {
     const latency = (fromMs + this.#random.fraction() * (toMs - fromMs)) * this.#latencyFactor;
     if (!this.#available) throw new RuntimeError("Unavailable", "the simulated runtime is unavailable");
     await sleep(this.#clock, latency);
     if (!this.#available) throw new RuntimeError("Unavailable", "the simulated runtime became unavailable");
     const fault = this.#faults.get(verb);
-    if (fault === undefined || this.#random.fraction() >= fault.share) return;
+    if (fault === undefined || this.#random.fraction() >= fault.probability) return;
     await sleep(this.#clock, fault.hangMs);
     throw new RuntimeError(fault.code, `the simulated runtime failed to ${verb}`);
   }
@@ -257,7 +257,7 @@ export class SimDocker implements SimDaemon {
     container.state = "running";
     container.startedAtMs = this.now();
     const process = new SimProcess(this.#clock, argv, (chunk) => {
-      for (const attached of container.attached) attached(chunk);
+      for (const attached of container.outputListeners) attached(chunk);
     });
     container.process = process;
     if (!container.config.stdin) process.endStdin();
@@ -284,7 +284,7 @@ export class SimDocker implements SimDaemon {
     this.emit({ type: "died", podUid: sandbox.config.pod.uid });
   }
 
-  endSandbox(sandboxId: string): void {
+  stopSandbox(sandboxId: string): void {
     for (const container of this.containers.values())
       if (container.sandboxId === sandboxId && container.state === "running") this.#markExited(container, 137);
     const sandbox = this.sandboxes.get(sandboxId);

@@ -9,16 +9,16 @@ export class SimDockerVolumes implements DockerVolumes {
   /** The volumes that were created by name. */
   readonly names = new Set<string>();
   /** The anonymous volumes that were kept when their containers were removed. */
-  readonly spared: string[] = [];
-  readonly #engine: SimDocker;
+  readonly keptAnonymousVolumes: string[] = [];
+  readonly #docker: SimDocker;
   readonly #files: SimPodFiles;
   readonly #volumePathOf: (image: string) => string | undefined;
 
   /** `volumePathOf` returns the path of an image's VOLUME instruction. A built image has its own first VOLUME. */
-  constructor(engine: SimDocker, files: SimPodFiles, volumePathOf: (image: string) => string | undefined) {
-    this.#engine = engine;
+  constructor(docker: SimDocker, files: SimPodFiles, volumePathOf: (image: string) => string | undefined) {
+    this.#docker = docker;
     this.#files = files;
-    this.#volumePathOf = (image) => engine.builtImage(image)?.volumes[0] ?? volumePathOf(image);
+    this.#volumePathOf = (image) => docker.builtImage(image)?.volumes[0] ?? volumePathOf(image);
   }
 
   /**
@@ -26,7 +26,7 @@ export class SimDockerVolumes implements DockerVolumes {
    * path, unless something else is mounted there.
    */
   containers() {
-    return [...this.#engine.containers].map(([id, { config, state }]) => {
+    return [...this.#docker.containers].map(([id, { config, state }]) => {
       const { image, mounts, namedVolumes = [] } = config;
       const path = this.#volumePathOf(image)?.replace(/\/$/, "");
       const isMounted = [...mounts, ...namedVolumes].some(({ containerPath }) => containerPath === path);
@@ -66,6 +66,6 @@ export class SimDockerVolumes implements DockerVolumes {
   }
 
   async removeContainerOnly(id: string): Promise<void> {
-    this.spared.push(`anonymous-${id}`);
+    this.keptAnonymousVolumes.push(`anonymous-${id}`);
   }
 }

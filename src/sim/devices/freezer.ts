@@ -8,7 +8,7 @@ import { type Clock, sleep } from "../../env/clock.ts";
 
 export class SimFreezer implements Freezer {
   /** An injected fault: if set, pausing containers fails with this message. */
-  problem: string | undefined;
+  pauseError: string | undefined;
   readonly #clock: Clock;
   readonly #paused = new Map<string, PromiseWithResolvers<void>>();
   readonly #thawedAtMs = new Map<string, number>();
@@ -30,7 +30,7 @@ export class SimFreezer implements Freezer {
   }
 
   async whileFrozen<T>(containerIds: readonly string[], _limitMs: number, work: () => Promise<T>): Promise<T> {
-    if (this.problem !== undefined) throw new Error(this.problem);
+    if (this.pauseError !== undefined) throw new Error(this.pauseError);
     while (containerIds.some((id) => this.isPaused(id)))
       await Promise.all(containerIds.map((id) => this.untilUnpaused(id)));
     for (const id of containerIds) this.#paused.set(id, Promise.withResolvers());

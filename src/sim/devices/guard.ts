@@ -89,7 +89,7 @@ export class SimGuard implements Guard {
     this.#docker.frozenPods.clear();
     const waitsMs: number[] = [];
     for (const { podUid, until } of this.#orders ?? []) {
-      if (until === "kill") for (const { id } of this.#sandboxesOf(podUid)) this.#docker.endSandbox(id);
+      if (until === "kill") for (const { id } of this.#sandboxesOf(podUid)) this.#docker.stopSandbox(id);
       else if (until <= this.nowMs()) this.#docker.frozenPods.add(podUid);
       else waitsMs.push(until - this.nowMs());
     }

@@ -21,9 +21,9 @@ export class SimPodFiles implements PodFiles {
   readonly directories = new Map<string, number>([["/", 0o755]]);
   /** The source of each mount, by mount point. */
   readonly mounts = new Map<string, string>();
-  readonly inMemory = new Set<string>();
+  readonly memoryBackedMounts = new Set<string>();
   /** The fsGroup applied to each path. */
-  readonly groups = new Map<string, number>();
+  readonly fsGroups = new Map<string, number>();
 
   #makeParents(path: string): void {
     const parts = path.split("/");
@@ -47,7 +47,7 @@ export class SimPodFiles implements PodFiles {
   }
 
   async mountHugePages(path: string, _pageBytes: number, _sizeBytes: number): Promise<void> {
-    this.inMemory.add(path);
+    this.memoryBackedMounts.add(path);
   }
 
   /** Creates a symbolic link, which is simulated by a file that contains the target path. */
@@ -88,7 +88,7 @@ export class SimPodFiles implements PodFiles {
   }
 
   async mountTmpfs(path: string): Promise<void> {
-    this.inMemory.add(path);
+    this.memoryBackedMounts.add(path);
   }
 
   async mountNetwork(_type: string, _source: string, target: string): Promise<void> {
@@ -117,7 +117,7 @@ export class SimPodFiles implements PodFiles {
   }
 
   async applyFsGroup(path: string, group: number, _lazily: boolean): Promise<void> {
-    this.groups.set(path, group);
+    this.fsGroups.set(path, group);
   }
 
   async shareMounts(): Promise<void> {}
@@ -155,7 +155,7 @@ export class SimPodFiles implements PodFiles {
 }
 
 /** A shutdown inhibitor whose host shuts down when the test calls `shutDown`. */
-export class SimPower implements ShutdownInhibitor {
+export class SimShutdownInhibitor implements ShutdownInhibitor {
   /** Whether the node is waiting for a shutdown. */
   isWatched = false;
   /** Whether the node has released its inhibitor lock. */
@@ -183,9 +183,9 @@ export class SimPower implements ShutdownInhibitor {
  * Connections echo their input.
  */
 export class SimDialer implements Dialer {
-  readonly open = new Set<string>();
+  readonly openEndpoints = new Set<string>();
   /** The responses of gRPC servers, by "address:port/SERVICE/METHOD". */
-  readonly grpc = new Map<string, GrpcResponse>();
+  readonly grpcResponses = new Map<string, GrpcResponse>();
   readonly #accepts: (address: string, port: number) => boolean;
 
   constructor(accepts: (address: string, port: number) => boolean = () => false) {
@@ -193,7 +193,7 @@ export class SimDialer implements Dialer {
   }
 
   async callGrpc(address: string, port: number, method: string): Promise<GrpcResponse> {
-    const response = this.grpc.get(`${address}:${port}${method}`);
+    const response = this.grpcResponses.get(`${address}:${port}${method}`);
     if (response === undefined) throw new Error(`dial tcp ${address}:${port}: connect: connection refused`);
     return response;
   }
@@ -203,9 +203,9 @@ export class SimDialer implements Dialer {
   }
 
   async connect(address: string, port: number): Promise<Connection> {
-    const where = `${address}:${port}`;
-    if (!this.open.has(where) && !this.#accepts(address, port))
-      throw new Error(`dial tcp ${where}: connect: connection refused`);
+    const endpoint = `${address}:${port}`;
+    if (!this.openEndpoints.has(endpoint) && !this.#accepts(address, port))
+      throw new Error(`dial tcp ${endpoint}: connect: connection refused`);
     const queue: Uint8Array[] = [];
     let wake: () => void = () => undefined;
     let isClosed = false;

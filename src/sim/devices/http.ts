@@ -35,7 +35,7 @@ export class SimulatedHttp implements HttpServer {
   }
 
   /** Simulates the server's exit: frees its ports and resets its connections. */
-  cut(): void {
+  closeAll(): void {
     this.#handlers.clear();
     for (const resetConnection of [...this.#connections]) resetConnection(new Error("connection reset by peer"));
   }

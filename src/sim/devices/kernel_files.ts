@@ -32,7 +32,7 @@ export class SimKernelFiles implements KernelFiles {
   readonly texts = new Map<string, string>();
 
   /** Sets the usage of each of the pod's containers from now on. The default is zero. */
-  use(podName: string, load: Load): void {
+  setUsage(podName: string, load: Load): void {
     for (const id of this.#docker.containers.keys()) this.#updateCpuCounter(id);
     this.#loads.set(podName, load);
   }
@@ -77,13 +77,13 @@ export class SimDiskStats implements DiskStats {
     freeInodes: 2 ** 21,
   };
   /** The bytes used below each path. */
-  readonly bytes = new Map<string, number>();
+  readonly usedBytesByPath = new Map<string, number>();
 
   async fileSystem(): Promise<FileSystemStats> {
     return this.stats;
   }
 
   async usedBytes(paths: readonly string[]): Promise<ReadonlyMap<string, number>> {
-    return new Map(paths.map((path) => [path, this.bytes.get(path) ?? 0]));
+    return new Map(paths.map((path) => [path, this.usedBytesByPath.get(path) ?? 0]));
   }
 }

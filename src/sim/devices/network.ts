@@ -3,7 +3,7 @@ import type { Clock } from "../../env/clock.ts";
 import type { PeerLink } from "../../env/peer_link.ts";
 import type { SeededRandom } from "../random.ts";
 import type { FrameFaults, PeerHost } from "./peer_connection.ts";
-import { type PeerWires, SimulatedPeerNetwork } from "./peer_link.ts";
+import { type PeerFabric, SimulatedPeerNetwork } from "./peer_link.ts";
 
 export interface SimulatedNetworkOptions {
   readonly clock: Clock;
@@ -16,7 +16,7 @@ export interface SimulatedNetworkOptions {
  * The network that all hosts of a simulation share. As with TCP, data sent during a partition arrives when the
  * partition heals, unless one end has timed out first (after 2 to 3 s) and closed the connection.
  */
-export class SimulatedNetwork implements PeerWires {
+export class SimulatedNetwork implements PeerFabric {
   readonly clock: Clock;
   readonly random: SeededRandom;
   readonly note: (text: string) => void;
@@ -31,7 +31,7 @@ export class SimulatedNetwork implements PeerWires {
   frameFaults: FrameFaults = { drop: 0, duplicate: 0, reorder: 0 };
   readonly #hosts = new Map<string, SimulatedHost>();
   /** The blocked directions, as "from>to" with host names. */
-  readonly #cuts = new Set<string>();
+  readonly #blockedDirections = new Set<string>();
   readonly #linkLatencies = new Map<string, readonly [number, number]>();
 
   constructor(options: SimulatedNetworkOptions) {
@@ -41,7 +41,7 @@ export class SimulatedNetwork implements PeerWires {
   }
 
   /** Adds a host with these IP addresses. */
-  host(name: string, ...addresses: readonly string[]): SimulatedHost {
+  addHost(name: string, ...addresses: readonly string[]): SimulatedHost {
     if (this.#hosts.has(name)) throw new Error(`A host named ${name} already exists`);
     const host = new SimulatedHost(this, name, addresses);
     this.#hosts.set(name, host);
@@ -52,28 +52,28 @@ export class SimulatedNetwork implements PeerWires {
   partition(first: readonly string[], second: readonly string[]): void {
     for (const a of first)
       for (const b of second) {
-        this.#cuts.add(`${a}>${b}`);
-        this.#cuts.add(`${b}>${a}`);
+        this.#blockedDirections.add(`${a}>${b}`);
+        this.#blockedDirections.add(`${b}>${a}`);
       }
     this.note(`network: ${first.join(",")} | ${second.join(",")}`);
     this.#reachabilityChanged();
   }
 
   /** Resets a host's connections, as a firewall might. */
-  reset(name: string): void {
+  resetConnections(name: string): void {
     this.note(`network: the connections of ${name} are reset`);
     this.#hosts.get(name)?.breakConnections();
   }
 
   /** Blocks traffic in one direction only. */
-  cut(from: string, to: string): void {
-    this.#cuts.add(`${from}>${to}`);
+  blockOneWay(from: string, to: string): void {
+    this.#blockedDirections.add(`${from}>${to}`);
     this.note(`network: ${from} no longer reaches ${to}`);
     this.#reachabilityChanged();
   }
 
   /** Sets the latency between two hosts, in each direction. */
-  slow(first: string, second: string, latencyMs: readonly [number, number]): void {
+  setLatency(first: string, second: string, latencyMs: readonly [number, number]): void {
     this.#linkLatencies.set(`${first}>${second}`, latencyMs);
     this.#linkLatencies.set(`${second}>${first}`, latencyMs);
     this.note(`network: ${latencyMs.join(" to ")} ms between ${first} and ${second}`);
@@ -83,15 +83,15 @@ export class SimulatedNetwork implements PeerWires {
   heal(first?: string, second?: string): void {
     const shouldHeal = (pair: string) =>
       first === undefined || pair === `${first}>${second}` || pair === `${second}>${first}`;
-    for (const pairs of [this.#cuts, this.#linkLatencies])
+    for (const pairs of [this.#blockedDirections, this.#linkLatencies])
       for (const pair of [...pairs.keys()]) if (shouldHeal(pair)) pairs.delete(pair);
     this.note(first === undefined ? "network: healed" : `network: healed between ${first} and ${second}`);
     this.#reachabilityChanged();
   }
 
   /** Whether packets from one host currently reach the other. */
-  carries(from: PeerHost, to: PeerHost): boolean {
-    return !this.#cuts.has(`${from.name}>${to.name}`) && !from.isPaused && !to.isPaused;
+  canReach(from: PeerHost, to: PeerHost): boolean {
+    return !this.#blockedDirections.has(`${from.name}>${to.name}`) && !from.isPaused && !to.isPaused;
   }
 
   delayMs(from: PeerHost, to: PeerHost): number {
@@ -127,7 +127,7 @@ export class SimulatedNetwork implements PeerWires {
   }
 
   #reachabilityChanged(): void {
-    for (const host of this.#hosts.values()) host.review();
+    for (const host of this.#hosts.values()) host.onReachabilityChanged();
   }
 }
 
@@ -143,8 +143,8 @@ export class SimulatedHost implements PeerHost {
   readonly #random: SeededRandom;
   #nextPort = 50_000;
 
-  constructor(wires: PeerWires, name: string, addresses: readonly string[]) {
-    this.#random = wires.random;
+  constructor(fabric: PeerFabric, name: string, addresses: readonly string[]) {
+    this.#random = fabric.random;
     this.name = name;
     this.addresses = addresses;
     this.link = {
@@ -152,7 +152,7 @@ export class SimulatedHost implements PeerHost {
         const port = options.listen === undefined ? 0 : options.listen.port || this.#nextPort++;
         if (this.#listeners.has(port))
           throw new Error(`Cannot listen on ${options.listen?.address}:${port}: the address is in use`);
-        const network = new SimulatedPeerNetwork(wires, this, port, options, handler, () => {
+        const network = new SimulatedPeerNetwork(fabric, this, port, options, handler, () => {
           this.#listeners.delete(port);
           this.#openNetworks.delete(network);
         });
@@ -182,7 +182,7 @@ export class SimulatedHost implements PeerHost {
   }
 
   /** Notifies the host's connections that the network's reachability has changed. */
-  review(): void {
-    for (const network of this.#openNetworks) network.review();
+  onReachabilityChanged(): void {
+    for (const network of this.#openNetworks) network.onReachabilityChanged();
   }
 }

@@ -19,7 +19,7 @@ export interface PeerHost {
 }
 
 /** The view of the simulated network that connections use. */
-export interface Wires {
+export interface NetworkFabric {
   readonly clock: Clock;
   readonly random: SeededRandom;
   readonly bytesPerMs: number;
@@ -27,7 +27,7 @@ export interface Wires {
   readonly frameFaults: FrameFaults;
   note(text: string): void;
   /** Whether a packet sent now would be delivered. */
-  carries(from: PeerHost, to: PeerHost): boolean;
+  canReach(from: PeerHost, to: PeerHost): boolean;
   /** The current one-way latency. */
   delayMs(from: PeerHost, to: PeerHost): number;
 }
@@ -37,7 +37,7 @@ export interface EndOwner {
   readonly peerHost: PeerHost;
   readonly publicKey: string;
   deliver(from: string, frame: Uint8Array): void;
-  lost(end: PeerEnd, reason: string): void;
+  onConnectionLost(end: PeerEnd, reason: string): void;
 }
 
 interface InFlightFrame {
@@ -52,7 +52,7 @@ interface InFlightFrame {
  */
 export class PeerEnd {
   readonly owner: EndOwner;
-  readonly #wires: Wires;
+  readonly #fabric: NetworkFabric;
   #other: PeerEnd | undefined;
   #isOpen = true;
   /** True if this end's host lost power, so the other end is not notified. */
@@ -62,13 +62,13 @@ export class PeerEnd {
   #lastDueMs = 0;
   #heartbeatTimeout: Timer | undefined;
 
-  private constructor(wires: Wires, owner: EndOwner) {
-    this.#wires = wires;
+  private constructor(fabric: NetworkFabric, owner: EndOwner) {
+    this.#fabric = fabric;
     this.owner = owner;
   }
 
-  static pair(wires: Wires, one: EndOwner, other: EndOwner): [PeerEnd, PeerEnd] {
-    const [a, b] = [new PeerEnd(wires, one), new PeerEnd(wires, other)];
+  static pair(fabric: NetworkFabric, one: EndOwner, other: EndOwner): [PeerEnd, PeerEnd] {
+    const [a, b] = [new PeerEnd(fabric, one), new PeerEnd(fabric, other)];
     a.#other = b;
     b.#other = a;
     return [a, b];
@@ -89,7 +89,7 @@ export class PeerEnd {
   }
 
   send(frame: Uint8Array): void {
-    const { random, frameFaults } = this.#wires;
+    const { random, frameFaults } = this.#fabric;
     if (random.chance(frameFaults.drop)) return;
     if (random.chance(frameFaults.duplicate)) this.other.#scheduleLateArrival(frame);
     if (random.chance(frameFaults.reorder)) this.other.#scheduleLateArrival(frame);
@@ -98,10 +98,10 @@ export class PeerEnd {
 
   #scheduleArrival(frame: Uint8Array | undefined): void {
     if (!this.#isOpen) return;
-    const { clock, bytesPerMs } = this.#wires;
+    const { clock, bytesPerMs } = this.#fabric;
     const now = clock.monotonicMs();
     const dueMs =
-      Math.max(this.#lastDueMs, now + this.#wires.delayMs(this.other.owner.peerHost, this.owner.peerHost)) +
+      Math.max(this.#lastDueMs, now + this.#fabric.delayMs(this.other.owner.peerHost, this.owner.peerHost)) +
       (frame?.length ?? 0) / bytesPerMs;
     this.#lastDueMs = dueMs;
     const item: InFlightFrame = { frame, hasArrived: false };
@@ -114,15 +114,15 @@ export class PeerEnd {
   }
 
   #scheduleLateArrival(frame: Uint8Array): void {
-    const { clock, random } = this.#wires;
+    const { clock, random } = this.#fabric;
     const lateMs = (random.chance(0.1) ? 5000 : 50) * random.fraction();
-    clock.schedule(lateMs + this.#wires.delayMs(this.other.owner.peerHost, this.owner.peerHost), () => {
+    clock.schedule(lateMs + this.#fabric.delayMs(this.other.owner.peerHost, this.owner.peerHost), () => {
       if (this.#canReceive) this.owner.deliver(this.other.owner.publicKey, frame.slice());
     });
   }
 
   get #canReceive(): boolean {
-    return this.#wires.carries(this.other.owner.peerHost, this.owner.peerHost);
+    return this.#fabric.canReach(this.other.owner.peerHost, this.owner.peerHost);
   }
 
   #deliverArrived(): void {
@@ -130,7 +130,7 @@ export class PeerEnd {
       const frame = this.#inFlightFrames.shift()?.frame;
       if (frame === undefined) {
         this.#markClosed();
-        this.owner.lost(this, "closed by the peer");
+        this.owner.onConnectionLost(this, "closed by the peer");
         return;
       }
       this.#inFlightBytes -= frame.length;
@@ -141,7 +141,7 @@ export class PeerEnd {
   /** Called when reachability changes. Delivers delayed frames, or starts the heartbeat timeout. */
   onReachabilityChanged(): void {
     if (!this.#isOpen) return;
-    const { clock, random } = this.#wires;
+    const { clock, random } = this.#fabric;
     if (this.#canReceive && !this.other.#isSilent) {
       this.#heartbeatTimeout?.cancel();
       this.#heartbeatTimeout = undefined;
@@ -153,7 +153,7 @@ export class PeerEnd {
     } else {
       this.#heartbeatTimeout ??= clock.schedule(2000 + 1000 * random.fraction(), () => {
         this.close("reset");
-        this.owner.lost(this, "silent");
+        this.owner.onConnectionLost(this, "silent");
       });
     }
   }

@@ -12,7 +12,7 @@ peerLinkContract("the simulated network", async () => {
   const pki = new SimulatedPki(clock);
   const network = new SimulatedNetwork({ clock, random: new SeededRandom(1) });
   return {
-    link: network.host("a").link,
+    link: network.addHost("a").link,
     identity: (name) => pki.createPeerIdentity(name),
     until: (condition, what) => clock.runUntil(condition, 15_000, what),
     complete: (promise) => clock.complete(promise, 15_000),
@@ -32,7 +32,7 @@ async function startThreeHosts(seed: number) {
   const nameOf = new Map([...identities].map(([name, { publicKeySha256 }]) => [publicKeySha256, name]));
   const keyOf = (name: Name) => identities.get(name)?.publicKeySha256 ?? "";
   const address = (name: Name) => `192.0.2.${name.slice(1)}`;
-  const hosts = new Map(names.map((name) => [name, network.host(name, address(name))]));
+  const hosts = new Map(names.map((name) => [name, network.addHost(name, address(name))]));
   const running = new Map<Name, PeerNetwork>();
   /** For each direction, such as "n1>n2": the numbers received, with "found" and "lost" for connection events. */
   const received = new Map<string, (number | "lost" | "found")[]>();
@@ -150,7 +150,7 @@ describe("the simulated network", () => {
 
   test("a one-way partition blocks that direction, and then closes the connection on both sides", async () => {
     const { clock, network, got: eventsFor, connected } = await startThreeHosts(3);
-    network.cut("n1", "n2");
+    network.blockOneWay("n1", "n2");
     const before = { there: eventsFor("n1>n2").length, back: eventsFor("n2>n1").length };
     await clock.advance(1500);
     expect(eventsFor("n1>n2").length).toBeLessThanOrEqual(before.there + 1);

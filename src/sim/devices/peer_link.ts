@@ -11,13 +11,13 @@ import {
 } from "../../env/peer_link.ts";
 import type { CertificateInfo } from "../../env/pki.ts";
 import { backoffDelayMs } from "../../lib/backoff.ts";
-import { type EndOwner, PeerEnd, type PeerHost, type Wires } from "./peer_connection.ts";
+import { type EndOwner, type NetworkFabric, PeerEnd, type PeerHost } from "./peer_connection.ts";
 
 /** The timeout of a connection attempt. */
 const dialTimeoutMs = 1000;
 
 /** The part of the network that one process's peer link uses. */
-export interface PeerWires extends Wires {
+export interface PeerFabric extends NetworkFabric {
   /** Resolves an address such as "192.0.2.7:2380" from the host `from`. Undefined if no host has it. */
   find(
     address: string,
@@ -42,7 +42,7 @@ export class SimulatedPeerNetwork implements PeerNetwork, EndOwner {
   readonly port: number;
   readonly publicKey: string;
   readonly build: string | undefined;
-  readonly #wires: PeerWires;
+  readonly #fabric: PeerFabric;
   readonly #options: PeerLinkOptions;
   readonly #handler: PeerHandler;
   readonly #onEnd: () => void;
@@ -56,7 +56,7 @@ export class SimulatedPeerNetwork implements PeerNetwork, EndOwner {
   #isClosed = false;
 
   constructor(
-    wires: PeerWires,
+    fabric: PeerFabric,
     peerHost: PeerHost,
     port: number,
     options: PeerLinkOptions,
@@ -67,7 +67,7 @@ export class SimulatedPeerNetwork implements PeerNetwork, EndOwner {
     this.publicKey = info.publicKeySha256;
     this.#hasPrivateKey = options.identity.privateKeyPem === this.publicKey;
     this.build = options.build;
-    this.#wires = wires;
+    this.#fabric = fabric;
     this.peerHost = peerHost;
     this.port = port;
     this.#options = options;
@@ -82,7 +82,7 @@ export class SimulatedPeerNetwork implements PeerNetwork, EndOwner {
     for (const [key, { end }] of [...this.#connections]) {
       if (this.#handler.admits(key)) continue;
       end.close("reset");
-      this.lost(end, "no longer admitted");
+      this.onConnectionLost(end, "no longer admitted");
     }
     for (const [key, dial] of [...this.#dials]) {
       if (this.#targets.has(key)) continue;
@@ -139,12 +139,12 @@ export class SimulatedPeerNetwork implements PeerNetwork, EndOwner {
   breakConnections(): void {
     for (const { end } of [...this.#connections.values()]) {
       end.close("reset");
-      this.lost(end, "reset");
+      this.onConnectionLost(end, "reset");
     }
   }
 
   /** Re-checks each connection. Call it when the network's reachability changes. */
-  review(): void {
+  onReachabilityChanged(): void {
     for (const { end } of [...this.#connections.values()]) end.onReachabilityChanged();
   }
 
@@ -152,20 +152,20 @@ export class SimulatedPeerNetwork implements PeerNetwork, EndOwner {
     if (!this.#isClosed && this.#handler.admits(from)) this.#handler.received(from, frame);
   }
 
-  lost(end: PeerEnd, reason: string): void {
+  onConnectionLost(end: PeerEnd, reason: string): void {
     for (const [key, connection] of this.#connections) {
       if (connection.end !== end) continue;
       this.#connections.delete(key);
-      this.#wires.note(`${this.peerHost.name} has lost ${connection.peer.peerHost.name}: ${reason}`);
-      this.#report(() => this.#handler.disconnected?.(key));
+      this.#fabric.note(`${this.peerHost.name} has lost ${connection.peer.peerHost.name}: ${reason}`);
+      this.#notifyHandler(() => this.#handler.disconnected?.(key));
       this.#startDialling(key);
       return;
     }
   }
 
   /** Calls the handler asynchronously, unless the link has closed by then. */
-  #report(call: () => void): void {
-    this.#wires.clock.schedule(0, () => {
+  #notifyHandler(call: () => void): void {
+    this.#fabric.clock.schedule(0, () => {
       if (!this.#isClosed) call();
     });
   }
@@ -174,11 +174,11 @@ export class SimulatedPeerNetwork implements PeerNetwork, EndOwner {
     if (this.#dials.has(key) || this.#connections.has(key) || !this.#targets.get(key)?.addresses.length) return;
     const dial: Dial = { timer: undefined, failures: 0, nextAddress: 0, lastFailure: undefined };
     this.#dials.set(key, dial);
-    this.#scheduleDialStep(dial, 50 * this.#wires.random.fraction(), () => this.#dial(key, dial));
+    this.#scheduleDialStep(dial, 50 * this.#fabric.random.fraction(), () => this.#dial(key, dial));
   }
 
   #scheduleDialStep(dial: Dial, delayMs: number, call: () => void): void {
-    dial.timer = this.#wires.clock.schedule(delayMs, call);
+    dial.timer = this.#fabric.clock.schedule(delayMs, call);
   }
 
   #dial(key: string, dial: Dial): void {
@@ -188,18 +188,18 @@ export class SimulatedPeerNetwork implements PeerNetwork, EndOwner {
       this.#dials.delete(key);
       return;
     }
-    const wires = this.#wires;
+    const fabric = this.#fabric;
     const onFailure = (reason: string) => {
-      if (dial.lastFailure !== reason) wires.note(`${this.peerHost.name} cannot connect to ${address}: ${reason}`);
+      if (dial.lastFailure !== reason) fabric.note(`${this.peerHost.name} cannot connect to ${address}: ${reason}`);
       dial.lastFailure = reason;
-      const waitMs = backoffDelayMs(dial.failures++, 100, 1000) * (0.5 + 0.5 * wires.random.fraction());
+      const waitMs = backoffDelayMs(dial.failures++, 100, 1000) * (0.5 + 0.5 * fabric.random.fraction());
       this.#scheduleDialStep(dial, waitMs, () => this.#dial(key, dial));
     };
-    const target = wires.find(address, this.peerHost);
+    const target = fabric.find(address, this.peerHost);
     const isReachable = () =>
       target !== undefined &&
-      wires.carries(this.peerHost, target.peerHost) &&
-      wires.carries(target.peerHost, this.peerHost);
+      fabric.canReach(this.peerHost, target.peerHost) &&
+      fabric.canReach(target.peerHost, this.peerHost);
     const timeOut = () => this.#scheduleDialStep(dial, dialTimeoutMs, () => onFailure("no answer"));
     if (target === undefined || !isReachable()) {
       timeOut();
@@ -207,7 +207,7 @@ export class SimulatedPeerNetwork implements PeerNetwork, EndOwner {
     }
     // One round trip for the TCP handshake, and one for TLS.
     const handshakeMs =
-      2 * (wires.delayMs(this.peerHost, target.peerHost) + wires.delayMs(target.peerHost, this.peerHost));
+      2 * (fabric.delayMs(this.peerHost, target.peerHost) + fabric.delayMs(target.peerHost, this.peerHost));
     this.#scheduleDialStep(dial, handshakeMs, () => {
       if (!isReachable()) return timeOut();
       const peer = target.listener();
@@ -233,14 +233,14 @@ export class SimulatedPeerNetwork implements PeerNetwork, EndOwner {
     for (const [network, key] of [[this, peer.publicKey] as const, [peer, this.publicKey] as const]) {
       const stale = network.#connections.get(key)?.end;
       stale?.close("silence");
-      if (stale !== undefined) network.lost(stale, "the peer has reconnected");
+      if (stale !== undefined) network.onConnectionLost(stale, "the peer has reconnected");
     }
-    const [ours, theirs] = PeerEnd.pair(this.#wires, this, peer);
+    const [ours, theirs] = PeerEnd.pair(this.#fabric, this, peer);
     this.#connections.set(peer.publicKey, { end: ours, peer, address });
     peer.#connections.set(this.publicKey, { end: theirs, peer: this, address: `${this.peerHost.name}:0` });
-    this.#wires.note(`${this.peerHost.name} is connected to ${peer.peerHost.name}`);
-    this.#report(() => this.#handler.connected?.(peer.publicKey));
-    peer.#report(() => peer.#handler.connected?.(this.publicKey));
+    this.#fabric.note(`${this.peerHost.name} is connected to ${peer.peerHost.name}`);
+    this.#notifyHandler(() => this.#handler.connected?.(peer.publicKey));
+    peer.#notifyHandler(() => peer.#handler.connected?.(this.publicKey));
     ours.onReachabilityChanged();
     theirs.onReachabilityChanged();
   }

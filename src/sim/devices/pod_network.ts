@@ -14,10 +14,10 @@ export class SimPodNetwork implements PodNetwork {
   config: NodeNetworkConfig | undefined;
   routes: readonly NodeRoute[] = [];
   /** Fault injection: the number of upcoming calls that fail. */
-  failures = 0;
+  remainingFailures = 0;
 
   /** Fault injection: the parts of the network that other software has removed. */
-  removed: string[] = [];
+  removedParts: string[] = [];
   /** Fault injection: if set, `restore` fails with this message. */
   restoreError: string | undefined;
 
@@ -40,8 +40,8 @@ export class SimPodNetwork implements PodNetwork {
 
   async #simulateCall(action: string): Promise<void> {
     await sleep(this.#clock, 7);
-    if (this.failures === 0) return;
-    this.failures--;
+    if (this.remainingFailures === 0) return;
+    this.remainingFailures--;
     throw new Error(`the simulated pod network fails to ${action}`);
   }
 
@@ -61,7 +61,7 @@ export class SimPodNetwork implements PodNetwork {
 
   async restore(): Promise<NetworkRepairResult> {
     if (this.restoreError !== undefined) throw new Error(this.restoreError);
-    return { restored: this.removed.splice(0), problems: [] };
+    return { restored: this.removedParts.splice(0), problems: [] };
   }
 
   async attach(podUid: string, pid: number, address: string): Promise<void> {

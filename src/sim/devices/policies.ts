@@ -5,14 +5,14 @@ export class SimPolicies implements PolicyLink {
   /** The rules in effect. Undefined means that all traffic is allowed. */
   view: PolicyView | undefined;
   /** The number of successful `apply` calls. */
-  applied = 0;
+  applyCount = 0;
   /** A fault: if set, `apply` fails with this message. */
   applyError: string | undefined;
 
   async apply(view: PolicyView | undefined): Promise<void> {
     if (this.applyError !== undefined) throw new Error(this.applyError);
     this.view = view;
-    this.applied++;
+    this.applyCount++;
   }
 
   async restore(): Promise<readonly string[]> {

@@ -12,7 +12,7 @@ function simulatedNode(nodeName: string) {
     writeAt: (directory: string, name: string, text: string) =>
       files.writeFile(`${directory}/${name}`, new TextEncoder().encode(text), 0o644),
     read: async (volume: string, snapshot?: string) => pool.read(volume, snapshot),
-    createNested: async (volume: string, name: string) => void pool.nested.set(volume, [name]),
+    createNested: async (volume: string, name: string) => void pool.nestedSubvolumesByVolume.set(volume, [name]),
   };
 }
 

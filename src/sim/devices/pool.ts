@@ -45,7 +45,7 @@ export class SimPool implements Pool {
   /** The size of the pool's partition. Identical files in a volume and its snapshots take up space only once. */
   capacityBytes = 50 * 2 ** 30;
   /** Subvolumes that a pod has created, by volume. */
-  readonly nested = new Map<string, string[]>();
+  readonly nestedSubvolumesByVolume = new Map<string, string[]>();
   readonly #files: SimPodFiles;
   readonly root: string;
   readonly #nodeName: string;
@@ -131,7 +131,7 @@ export class SimPool implements Pool {
   }
 
   async volumes(): Promise<string[]> {
-    return this.#openIfInitialized() ? [...(await this.#files.list(`${this.root}/volumes`))] : [];
+    return this.#checkInitialized() ? [...(await this.#files.list(`${this.root}/volumes`))] : [];
   }
 
   directoryOf(volume: string): string {
@@ -154,7 +154,7 @@ export class SimPool implements Pool {
   }
 
   async hasData(volume: string): Promise<boolean> {
-    return this.#openIfInitialized() && this.#files.directories.has(this.dataPath(volume));
+    return this.#checkInitialized() && this.#files.directories.has(this.dataPath(volume));
   }
 
   async setLimit(volume: string, limitBytes: number): Promise<void> {
@@ -171,13 +171,13 @@ export class SimPool implements Pool {
 
   async nestedSubvolumes(volume: string): Promise<string[]> {
     this.#requireDataPath(volume);
-    return [...(this.nested.get(volume) ?? [])];
+    return [...(this.nestedSubvolumesByVolume.get(volume) ?? [])];
   }
 
   async remove(volume: string): Promise<void> {
-    if (!this.#openIfInitialized()) return;
+    if (!this.#checkInitialized()) return;
     this.#contentsAtLastSync.delete(volume);
-    this.nested.delete(volume);
+    this.nestedSubvolumesByVolume.delete(volume);
     await this.#files.removeTree(this.directoryOf(volume));
   }
 
@@ -191,7 +191,7 @@ export class SimPool implements Pool {
   }
 
   async snapshots(volume: string): Promise<Snapshot[]> {
-    return this.#openIfInitialized() ? this.#listSnapshots(volume) : [];
+    return this.#checkInitialized() ? this.#listSnapshots(volume) : [];
   }
 
   async snapshotBytes(volume: string, name: string): Promise<{ totalBytes: number; exclusiveBytes: number }> {
@@ -208,7 +208,7 @@ export class SimPool implements Pool {
   }
 
   async deleteSnapshot(volume: string, name: string): Promise<void> {
-    if (this.#openIfInitialized()) await this.#files.removeTree(this.#snapshotDirectory(volume, name));
+    if (this.#checkInitialized()) await this.#files.removeTree(this.#snapshotDirectory(volume, name));
   }
 
   async renameSnapshot(volume: string, name: string, newName: string): Promise<void> {
@@ -295,7 +295,7 @@ export class SimPool implements Pool {
   }
 
   async convertDataToSnapshot(volume: string, keepAs: string): Promise<void> {
-    if (!this.#openIfInitialized()) return;
+    if (!this.#checkInitialized()) return;
     this.#snapshotBeforeReplacing(volume, keepAs);
     await this.#files.removeTree(this.dataPath(volume));
   }
@@ -318,11 +318,11 @@ export class SimPool implements Pool {
   }
 
   async discardStage(volume: string): Promise<void> {
-    if (this.#openIfInitialized()) await this.#files.removeTree(`${this.directoryOf(volume)}/stage`);
+    if (this.#checkInitialized()) await this.#files.removeTree(`${this.directoryOf(volume)}/stage`);
   }
 
   async readEpoch(volume: string): Promise<number | undefined> {
-    const text = this.#openIfInitialized() ? this.#files.text(`${this.directoryOf(volume)}/epoch`) : undefined;
+    const text = this.#checkInitialized() ? this.#files.text(`${this.directoryOf(volume)}/epoch`) : undefined;
     return text === undefined ? undefined : Number(text);
   }
 
@@ -332,7 +332,7 @@ export class SimPool implements Pool {
   }
 
   async readLineage(volume: string): Promise<string | undefined> {
-    return this.#openIfInitialized() ? this.#files.text(`${this.directoryOf(volume)}/lineage`) : undefined;
+    return this.#checkInitialized() ? this.#files.text(`${this.directoryOf(volume)}/lineage`) : undefined;
   }
 
   async writeLineage(volume: string, text: string): Promise<void> {
@@ -352,7 +352,7 @@ export class SimPool implements Pool {
   }
 
   /** Whether the pool has been initialized. Throws if it has, but its disk is missing. */
-  #openIfInitialized(): boolean {
+  #checkInitialized(): boolean {
     if (this.#isInitialized) this.#requirePool();
     return this.#isInitialized;
   }
@@ -448,7 +448,8 @@ export class SimPool implements Pool {
   #snapshotBeforeReplacing(volume: string, keepAs: string): void {
     const [data, kept] = [this.read(volume), this.read(volume, keepAs)];
     if (data === undefined) return;
-    if (this.nested.get(volume)?.length) throw new PoolError("Nested", `volume ${volume} contains nested subvolumes`);
+    if (this.nestedSubvolumesByVolume.get(volume)?.length)
+      throw new PoolError("Nested", `volume ${volume} contains nested subvolumes`);
     if (kept === undefined || !isEqual(data, kept)) this.#snapshot(volume, keepAs);
     this.#contentsAtLastSync.delete(volume);
   }

@@ -8,7 +8,7 @@ export class SimulatedProxy implements ProxyLink {
   readonly #random: Random;
   #roundRobinIndex = 0;
   /** The number of states applied so far. */
-  applied = 0;
+  applyCount = 0;
   state: ProxyState | undefined;
   /** Fault injection: if true, every call fails. */
   isUnreachable = false;
@@ -22,7 +22,7 @@ export class SimulatedProxy implements ProxyLink {
     await sleep(this.#clock, 1 + this.#random.fraction() * 4);
     if (this.isUnreachable) throw new Error("Cannot reach the simulated proxy: connection refused");
     this.state = state;
-    this.applied++;
+    this.applyCount++;
   }
 
   close(): void {}

@@ -46,7 +46,7 @@ export class SimRestic implements Restic {
   /** If set, `check` finds the damage only when it checks the data subset with this number. */
   damagedPart: number | undefined;
   readonly options: SimResticOptions;
-  #processes = new AbortController();
+  #killController = new AbortController();
 
   constructor(options: SimResticOptions) {
     this.options = options;
@@ -58,13 +58,13 @@ export class SimRestic implements Restic {
   }
 
   open(repository: Repository, signal: AbortSignal): ResticRepository {
-    return new SimRepository(this, repository, [signal, this.#processes.signal]);
+    return new SimRepository(this, repository, [signal, this.#killController.signal]);
   }
 
   /** Aborts the commands in progress, as happens when their parent process exits. */
   killProcesses(): void {
-    this.#processes.abort();
-    this.#processes = new AbortController();
+    this.#killController.abort();
+    this.#killController = new AbortController();
   }
 }
 

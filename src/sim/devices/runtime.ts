@@ -48,7 +48,7 @@ export interface SimContainer {
   exitCode?: number;
   oomKilled: boolean;
   error?: string;
-  readonly attached: Set<(chunk: LogChunk) => void>;
+  readonly outputListeners: Set<(chunk: LogChunk) => void>;
 }
 
 export type Verb =
@@ -75,16 +75,16 @@ export interface SimDaemon {
   readonly handlers: readonly RuntimeHandler[];
   readonly accounts: ImageAccounts;
   /** Starts an operation: waits for a random latency between `fromMs` and `toMs`, and throws if a fault is injected. */
-  begin(verb: Verb, fromMs: number, toMs: number): Promise<void>;
+  simulateCall(verb: Verb, fromMs: number, toMs: number): Promise<void>;
   now(): number;
   newId(): string;
   newPid(): number;
   run(container: SimContainer): void;
   startProcess(argv: readonly string[], onOutput: (chunk: LogChunk) => void): SimProcess;
   kill(containerId: string): void;
-  endSandbox(sandboxId: string): void;
+  stopSandbox(sandboxId: string): void;
   /** Removes a sandbox or a container, like `docker rm -f`. */
-  removeByHand(id: string): void;
+  forceRemove(id: string): void;
   image(name: string): ObservedImage | undefined;
   images(): ObservedImage[];
   addImage(name: string): void;
@@ -108,7 +108,7 @@ export class SimRuntime implements ContainerRuntime {
   }
 
   async version(): Promise<RuntimeVersion> {
-    await this.#docker.begin("version", 1, 3);
+    await this.#docker.simulateCall("version", 1, 3);
     return {
       name: "docker",
       version: "0.0.0",
@@ -121,7 +121,7 @@ export class SimRuntime implements ContainerRuntime {
   }
 
   async ping(): Promise<void> {
-    await this.#docker.begin("version", 1, 3);
+    await this.#docker.simulateCall("version", 1, 3);
   }
 
   imageDirectory = async () => "/var/lib/containerd";
@@ -140,11 +140,11 @@ export class SimRuntime implements ContainerRuntime {
   }
 
   async createPodSandbox(config: SandboxConfig): Promise<string> {
-    await this.#docker.begin("create", 9, 25);
+    await this.#docker.simulateCall("create", 9, 25);
     for (const sandbox of this.#docker.sandboxes.values())
       if (sandbox.config.pod.uid === config.pod.uid && sandbox.config.attempt === config.attempt) {
         if (sandbox.config.podAddress === config.podAddress) return sandbox.id;
-        this.#docker.removeByHand(sandbox.id);
+        this.#docker.forceRemove(sandbox.id);
       }
     const id = this.#docker.newId();
     const createdAtMs = this.#docker.now();
@@ -153,7 +153,7 @@ export class SimRuntime implements ContainerRuntime {
   }
 
   async startPodSandbox(sandboxId: string): Promise<{ readonly pid: number }> {
-    await this.#docker.begin("start", 160, 190);
+    await this.#docker.simulateCall("start", 160, 190);
     const sandbox = this.#sandbox(sandboxId);
     if (sandbox.state === "exited") throw new RuntimeError("StartFailed", `the sandbox ${sandboxId} has exited`);
     if (sandbox.state === "created") {
@@ -165,21 +165,21 @@ export class SimRuntime implements ContainerRuntime {
   }
 
   async stopPodSandbox(sandboxId: string): Promise<void> {
-    await this.#docker.begin("stop", 20, 60);
-    this.#docker.endSandbox(sandboxId);
+    await this.#docker.simulateCall("stop", 20, 60);
+    this.#docker.stopSandbox(sandboxId);
   }
 
   async removePodSandbox(sandboxId: string): Promise<void> {
-    await this.#docker.begin("remove", 20, 50);
+    await this.#docker.simulateCall("remove", 20, 50);
     const sandbox = this.#docker.sandboxes.get(sandboxId);
     if (!sandbox) return;
-    this.#docker.endSandbox(sandboxId);
+    this.#docker.stopSandbox(sandboxId);
     this.#docker.sandboxes.delete(sandboxId);
     this.#docker.emit({ type: "removed", podUid: sandbox.config.pod.uid });
   }
 
   async createContainer(sandboxId: string, config: ContainerConfig): Promise<string> {
-    await this.#docker.begin("create", 9, 25);
+    await this.#docker.simulateCall("create", 9, 25);
     const sandbox = this.#sandbox(sandboxId);
     if (this.#docker.image(config.image) === undefined)
       throw new RuntimeError("ImageNotFound", `Cannot create the container ${config.name}: no image ${config.image}`);
@@ -187,7 +187,7 @@ export class SimRuntime implements ContainerRuntime {
       const { pod, name, attempt } = existing.config;
       if (pod.uid === config.pod.uid && name === config.name && attempt === config.attempt) {
         if (existing.sandboxId === sandboxId) return existing.id;
-        this.#docker.removeByHand(existing.id);
+        this.#docker.forceRemove(existing.id);
       }
     }
     const id = this.#docker.newId();
@@ -201,13 +201,13 @@ export class SimRuntime implements ContainerRuntime {
       process: undefined,
       state: "created",
       oomKilled: false,
-      attached: new Set(),
+      outputListeners: new Set(),
     });
     return id;
   }
 
   async startContainer(containerId: string): Promise<void> {
-    await this.#docker.begin("start", 65, 95);
+    await this.#docker.simulateCall("start", 65, 95);
     const container = this.#container(containerId);
     if (container.state === "running") return;
     if (container.state === "exited") throw new RuntimeError("StartFailed", `the container ${containerId} has exited`);
@@ -217,7 +217,7 @@ export class SimRuntime implements ContainerRuntime {
   }
 
   async stopContainer(containerId: string, graceSeconds: number): Promise<void> {
-    await this.#docker.begin("stop", 5, 20);
+    await this.#docker.simulateCall("stop", 5, 20);
     const container = this.#docker.containers.get(containerId);
     if (container?.state !== "running" || !container.process) return;
     container.process.terminate();
@@ -229,7 +229,7 @@ export class SimRuntime implements ContainerRuntime {
   }
 
   async removeContainer(containerId: string): Promise<void> {
-    await this.#docker.begin("remove", 15, 40);
+    await this.#docker.simulateCall("remove", 15, 40);
     const container = this.#docker.containers.get(containerId);
     if (!container) return;
     this.#docker.kill(containerId);
@@ -238,7 +238,7 @@ export class SimRuntime implements ContainerRuntime {
   }
 
   async updateContainer(containerId: string, resources: ContainerResources): Promise<void> {
-    await this.#docker.begin("update", 5, 15);
+    await this.#docker.simulateCall("update", 5, 15);
     const container = this.#container(containerId);
     const { memoryLimitBytes } = resources;
     if (memoryLimitBytes !== undefined && memoryLimitBytes < processBytes)
@@ -252,7 +252,7 @@ export class SimRuntime implements ContainerRuntime {
   async list(
     podUids?: readonly string[],
   ): Promise<{ sandboxes: readonly ObservedSandbox[]; containers: readonly ObservedContainer[] }> {
-    await this.#docker.begin("list", 1, 5);
+    await this.#docker.simulateCall("list", 1, 5);
     const inThisCluster = <T extends Pick<SimContainer, "cluster"> & { config: Pick<ContainerConfig, "pod"> }>(
       all: Iterable<T>,
     ) =>
@@ -325,7 +325,7 @@ export class SimRuntime implements ContainerRuntime {
   }
 
   async imageStatus(image: string): Promise<ObservedImage | undefined> {
-    await this.#docker.begin("image", 1, 2);
+    await this.#docker.simulateCall("image", 1, 2);
     return this.#docker.image(image);
   }
 
@@ -334,7 +334,7 @@ export class SimRuntime implements ContainerRuntime {
   }
 
   async unpackImage(): Promise<void> {
-    await this.#docker.begin("image", 100, 500);
+    await this.#docker.simulateCall("image", 100, 500);
   }
 
   async imageAccounts(): Promise<ImageAccounts> {
@@ -342,12 +342,12 @@ export class SimRuntime implements ContainerRuntime {
   }
 
   async pullImage(image: string): Promise<void> {
-    await this.#docker.begin("pull", 500, 3000);
+    await this.#docker.simulateCall("pull", 500, 3000);
     this.#docker.pull(image);
   }
 
   async saveImage(tag: string): Promise<AsyncIterable<Uint8Array>> {
-    await this.#docker.begin("image", 100, 500);
+    await this.#docker.simulateCall("image", 100, 500);
     if (this.#docker.image(tag) === undefined) throw new RuntimeError("NotFound", `Cannot save the image ${tag}`);
     const built = this.#docker.builtImage(tag);
     if (built !== undefined) return imageArchive(tag, built);
@@ -358,7 +358,7 @@ export class SimRuntime implements ContainerRuntime {
   }
 
   async loadImage(archive: AsyncIterable<Uint8Array>): Promise<void> {
-    await this.#docker.begin("image", 100, 500);
+    await this.#docker.simulateCall("image", 100, 500);
     const bytes = Buffer.concat(await Array.fromAsync(archive));
     const isTar = bytes.includes(0);
     if (!isTar) return this.#docker.addImage(bytes.toString());
@@ -367,17 +367,17 @@ export class SimRuntime implements ContainerRuntime {
   }
 
   async listImages(): Promise<readonly ObservedImage[]> {
-    await this.#docker.begin("image", 1, 2);
+    await this.#docker.simulateCall("image", 1, 2);
     return this.#docker.images();
   }
 
   async removeImage(imageId: string): Promise<boolean> {
-    await this.#docker.begin("image", 5, 50);
+    await this.#docker.simulateCall("image", 5, 50);
     return this.#docker.removeImage(imageId);
   }
 
   async logs(containerId: string, options: RuntimeLogOptions, signal: AbortSignal): Promise<AsyncIterable<LogChunk>> {
-    await this.#docker.begin("logs", 1, 3);
+    await this.#docker.simulateCall("logs", 1, 3);
     const { process } = this.#container(containerId);
     const isRequestedStream = (chunk: LogChunk) => (chunk.stream === "stdout" ? options.stdout : options.stderr);
     const all = process?.read(0, options.follow, signal) ?? noOutput();
@@ -390,7 +390,7 @@ export class SimRuntime implements ContainerRuntime {
   }
 
   async exec(containerId: string, options: RuntimeExecOptions): Promise<RuntimeStream> {
-    await this.#docker.begin("exec", 60, 90);
+    await this.#docker.simulateCall("exec", 60, 90);
     if (this.#container(containerId).state !== "running")
       throw new RuntimeError("Unknown", `the container ${containerId} is not running`);
     if (this.#docker.frozenPods.has(this.#container(containerId).config.pod.uid))
@@ -414,7 +414,7 @@ export class SimRuntime implements ContainerRuntime {
   }
 
   async attach(containerId: string): Promise<RuntimeStream> {
-    await this.#docker.begin("exec", 5, 10);
+    await this.#docker.simulateCall("exec", 5, 10);
     const { process, config, state } = this.#container(containerId);
     if (!process || state !== "running")
       throw new RuntimeError("InvalidArgument", `Cannot attach to the container ${containerId}: it is not running`);

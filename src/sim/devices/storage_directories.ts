@@ -5,17 +5,17 @@ import type { SimPodFiles } from "./host.ts";
 export class SimStorageDirectories implements StorageDirectories {
   readonly #files: SimPodFiles;
   /** The quota of each directory, in bytes. Empty unless `hasQuotas` is set. */
-  readonly limits = new Map<string, number>();
+  readonly quotaBytes = new Map<string, number>();
   hasQuotas = false;
   /** A fault: if set, creating a directory fails with this message. */
-  problem: string | undefined;
+  createError: string | undefined;
 
   constructor(files: SimPodFiles) {
     this.#files = files;
   }
 
   async create(path: string): Promise<void> {
-    if (this.problem !== undefined) throw new Error(this.problem);
+    if (this.createError !== undefined) throw new Error(this.createError);
     if (!this.#files.directories.has(path)) await this.#files.makeDirectory(path, 0o777);
   }
 
@@ -38,7 +38,7 @@ export class SimStorageDirectories implements StorageDirectories {
   }
 
   async setQuota(path: string, bytes: number): Promise<boolean> {
-    if (this.hasQuotas) this.limits.set(path, bytes);
+    if (this.hasQuotas) this.quotaBytes.set(path, bytes);
     return this.hasQuotas;
   }
 

@@ -16,7 +16,7 @@ export class SimulatedWitnessRegisters {
   latencyMs: readonly [from: number, to: number] = [1, 20];
   /** The probability that a request or a response is lost. */
   lossProbability = 0;
-  swaps = 0;
+  swapCount = 0;
 
   constructor(clock: Clock, random: SeededRandom) {
     this.#clock = clock;
@@ -49,7 +49,7 @@ export class SimulatedWitnessRegisters {
         await this.#transmit();
         const isExpectedVersion = this.#stateOf(id).version === expected;
         if (isExpectedVersion) this.#records.set(id, { record, version: expected + 1 });
-        if (isExpectedVersion) this.swaps++;
+        if (isExpectedVersion) this.swapCount++;
         await this.#transmit();
         return isExpectedVersion;
       },

@@ -295,11 +295,11 @@ test("a partitioned agent keeps restarting crashed containers", async () => {
     });
     await run("doomed", "a1");
     const crashAll = async () => {
-      const before = agent.running();
+      const before = agent.runningContainerIds();
       for (const id of before) agent.engine.kill(id);
       await until(
         "the containers run again",
-        () => agent.running().filter((id) => !before.includes(id)).length === 2,
+        () => agent.runningContainerIds().filter((id) => !before.includes(id)).length === 2,
         60_000,
       );
     };
@@ -307,17 +307,17 @@ test("a partitioned agent keeps restarting crashed containers", async () => {
     server.sharedNetwork.network.partition(["a1"], ["n1"]);
     await until("the node is lost", async () => (await readiness("a1")) === "Unknown", 40_000);
     await crashAll();
-    const running = agent.running();
+    const running = agent.runningContainerIds();
     agent.kill();
     await complete(agent.start());
     await sim.clock.advance(10_000);
-    expect(agent.running()).toEqual(running);
+    expect(agent.runningContainerIds()).toEqual(running);
     await crashAll();
 
     await complete(admin().delete(podKind, { namespace, name: "doomed" }, { gracePeriodSeconds: 0 }));
     server.sharedNetwork.network.heal();
     await until("the node is back", async () => (await readiness("a1")) === "True", 20_000);
-    await until("the deleted pod has stopped", () => agent.running().length === 1, 40_000);
+    await until("the deleted pod has stopped", () => agent.runningContainerIds().length === 1, 40_000);
     const restarts = async () =>
       (await complete(admin().get(podKind, { namespace, name: "db" }))).status.containerStatuses?.[0]?.restartCount;
     await until("the restarts are reported", async () => (await restarts()) === 2, 40_000);

@@ -81,7 +81,7 @@ test("every server serves the pod metrics of all nodes", async () => {
     }
     await clock.advance(5000);
     for (const [index, node] of nodes.entries())
-      node.kernelFiles.use(`web-${node.name}`, { cores: (index + 1) / 4, memoryBytes: 2 ** (20 + index) });
+      node.kernelFiles.setUsage(`web-${node.name}`, { cores: (index + 1) / 4, memoryBytes: 2 ** (20 + index) });
     await clock.advance(60_000);
     for (const { server } of nodes) {
       const list = server.client.list(podMetricsKind, { namespace: "default" });

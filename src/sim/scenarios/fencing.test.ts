@@ -54,9 +54,9 @@ test("a pod is frozen when its node loses quorum, but not when the server stops 
         },
       }),
     );
-    await clock.runUntil(() => holder.running().length === 1, 60_000, "the pod");
+    await clock.runUntil(() => holder.runningContainerIds().length === 1, 60_000, "the pod");
     await untilArmed();
-    const containers = holder.running();
+    const containers = holder.runningContainerIds();
 
     await complete(holder.stop());
     await clock.advance(17_000);
@@ -70,6 +70,6 @@ test("a pod is frozen when its node loses quorum, but not when the server stops 
     holder.sharedNetwork.network.heal();
     await clock.runUntil(() => holder.engine.frozenPods.size === 0, 20_000, "the thaw");
     await clock.advance(5000);
-    expect(holder.running()).toEqual(containers);
+    expect(holder.runningContainerIds()).toEqual(containers);
   });
 });

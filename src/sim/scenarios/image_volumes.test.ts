@@ -39,7 +39,7 @@ async function boot(sim: Simulation, { isEarlierRelease = false } = {}) {
   const { client, engine } = node;
   // Every image declares the VOLUME /data.
   const docker = new SimDockerVolumes(engine, node.files, () => "/data/");
-  const { names: volumes, spared } = docker;
+  const { names: volumes, keptAnonymousVolumes } = docker;
   const complete = <T>(work: Promise<T>) => clock.complete(work, 60_000);
   const start = async (hasImageVolumes: boolean) => {
     node.dockerVolumes = hasImageVolumes ? docker : undefined;
@@ -64,7 +64,16 @@ async function boot(sim: Simulation, { isEarlierRelease = false } = {}) {
     return complete(client.patch(deploymentKind, db, mergePatch, { spec: { template } }));
   };
   await start(!isEarlierRelease);
-  return { node, client, volumes, spared, complete, start, mounted: mountedVolumes, change: rollOut };
+  return {
+    node,
+    client,
+    volumes,
+    spared: keptAnonymousVolumes,
+    complete,
+    start,
+    mounted: mountedVolumes,
+    change: rollOut,
+  };
 }
 
 test("each replica keeps its volume until the PVCs are deleted", async () => {

@@ -208,7 +208,7 @@ test("expanding a claim raises its directory's quota", async () => {
     await complete(client.create(persistentVolumeClaimKind, claim()));
     await complete(client.create(podKind, pod));
     await until("a pod that runs", isRunning);
-    const limits = () => [...node.storageDirectories.limits.values()];
+    const limits = () => [...node.storageDirectories.quotaBytes.values()];
     expect(limits()).toEqual([2 ** 30]);
     const expansion = { spec: { resources: { requests: { storage: "3Gi" } } } };
     await complete(client.patch(persistentVolumeClaimKind, claimRef, "application/merge-patch+json", expansion));
@@ -225,13 +225,13 @@ test("provisioning failures are reported as events and retried", async () => {
       (await client.list(eventKind)).items
         .filter(({ reason }) => reason === "ProvisioningFailed")
         .map(({ message }) => message);
-    node.storageDirectories.problem = "EROFS: read-only file system, mkdir";
+    node.storageDirectories.createError = "EROFS: read-only file system, mkdir";
     await complete(client.create(persistentVolumeClaimKind, claim()));
     await complete(client.create(podKind, pod));
     await until("a failure", async () => (await messages()).length > 0);
     const prefix = 'failed to provision volume with StorageClass "local-path": ';
     expect(await complete(messages())).toEqual([`${prefix}EROFS: read-only file system, mkdir`]);
-    node.storageDirectories.problem = undefined;
+    node.storageDirectories.createError = undefined;
     await until("a pod that runs", isRunning);
     const sharedClaim = { ...claim({ accessModes: ["ReadWriteMany"] }), metadata: { namespace, name: "shared" } };
     await complete(client.create(persistentVolumeClaimKind, sharedClaim));

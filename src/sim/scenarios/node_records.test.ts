@@ -77,7 +77,7 @@ async function startCluster(sim: Simulation, size: 1 | 3) {
     async runOn(agent: SimulatedNode) {
       const spec = { nodeName: agent.name, containers: [{ name: "main", image: "nginx:1" }] };
       await complete(n1.client.create(podKind, { metadata: { namespace: "default", name: "db" }, spec }));
-      await clock.runUntil(() => agent.running().length === 1, 30_000, "the pod");
+      await clock.runUntil(() => agent.runningContainerIds().length === 1, 30_000, "the pod");
     },
     agents: async () => complete((await http("/wherry/v1/agents")).text()),
     async expectDistinctPodCidrs(count: number) {
@@ -108,7 +108,7 @@ describe("a cloned agent", () => {
       expect(await start(20_000)).toBeUndefined();
       await up(original);
       await sim.clock.runUntil(() => clone.failure !== undefined, 15_000, "the second refusal");
-      expect([original.running().length, clone.running().length]).toEqual([1, 0]);
+      expect([original.runningContainerIds().length, clone.runningContainerIds().length]).toEqual([1, 0]);
 
       original.cutPower();
       await start(330_000);
@@ -131,7 +131,7 @@ describe("a cloned agent", () => {
         await up(server);
       }
       await sim.clock.advance(20_000);
-      expect([original.running().length, clone.running().length]).toEqual([1, 0]);
+      expect([original.runningContainerIds().length, clone.runningContainerIds().length]).toEqual([1, 0]);
       network.heal();
       await sim.clock.runUntil(() => clone.failure !== undefined, 15_000, "the refusal");
       expect(original.failure).toBeUndefined();
@@ -271,7 +271,7 @@ describe("node names", () => {
       const { n1, agent, http, joinToken, complete, network } = await startCluster(sim, 3);
       const { clock, log } = sim;
       await agent(1);
-      const witnessHost = network.host("witness", "192.0.2.66");
+      const witnessHost = network.addHost("witness", "192.0.2.66");
       const disk = new SimulatedDisk({ random: sim.random.fork(), clock });
       const identity = await complete(new SimulatedPki(clock, "witness").createPeerIdentity("w"));
       const [publicKey, peerAddresses] = [identity.publicKeySha256, ["192.0.2.66:2380"]];

@@ -83,7 +83,7 @@ function createHost(sim: Simulation, name: string, snapshots: readonly Snapshot[
     freeBytes: async () => state.freeBytes,
   };
   const restic = { version: async () => "0.14.0", open: () => repository as ResticRepository };
-  node.restoring = { restic, restoreFiles: restoreFiles as RestoreFiles };
+  node.restoreOverrides = { restic, restoreFiles: restoreFiles as RestoreFiles };
 
   const complete = <T>(work: Promise<T>) => clock.complete(work, 300_000);
   const lines: string[] = [];

@@ -252,7 +252,7 @@ test("a volume that cannot be copied becomes Behind and does not fail over", () 
     await expectBehind("the stream was cut");
     send.mockRestore();
     await ledger.converge();
-    holder.pool.nested.set(ledger.volume, ["inner"]);
+    holder.pool.nestedSubvolumesByVolume.set(ledger.volume, ["inner"]);
     await until("Behind", () => record().reason?.includes('"inner"'));
     powerOff(holder);
     await wait(60_000);

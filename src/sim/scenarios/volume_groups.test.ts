@@ -242,7 +242,7 @@ test("a full standby is replaced, and a former holder with a nested subvolume is
     await until("cleaned up", async () => (await standby.pool.volumes()).length === 0);
     standby.pool.isFull = false;
     const [name = ""] = names;
-    holder.pool.nested.set(name, ["inner"]);
+    holder.pool.nestedSubvolumesByVolume.set(name, ["inner"]);
     powerOff(holder);
     await untilAll("dated", ({ copiedAt }) => copiedAt);
     expect(await wherry("volume", "promote", "data", "--yes")).toMatchObject({ code: 0 });
@@ -250,7 +250,7 @@ test("a full standby is replaced, and a former holder with a nested subvolume is
     await runsOn(third);
     await holder.start();
     await until("reported", async () => (await wherry("volume", "copies")).stderr.includes(holder.pool.dataPath(name)));
-    holder.pool.nested.clear();
+    holder.pool.nestedSubvolumesByVolume.clear();
     await until("set aside", async () => (await kept(holder)).length === 1);
   }));
 

@@ -124,7 +124,7 @@ describe("membership changes", () => {
       cluster = await createCluster(2, 1, { snapshotBytes });
       const { store } = cluster.leader();
       for (let at = 0; at < 100; at++) await cluster.wait(put(store, `k${at}`, "x".repeat(20_000)));
-      const newcomer = await cluster.machine();
+      const newcomer = await cluster.addMachine();
       await cluster.wait(cluster.restart(newcomer));
       let wasMissingFromOwnList = false;
       await cluster.until(() => {
@@ -190,7 +190,7 @@ describe("membership changes", () => {
     removedMember.kill();
     await cluster.wait(leader.store.memberRemove(idOf(leader.store, removedMember.name)));
     expect(leader.store.members().length).toBe(2);
-    const newMachine = await cluster.machine();
+    const newMachine = await cluster.addMachine();
     await cluster.join(newMachine);
     await cluster.wait(put(newMachine.store, "a", "1"));
     expect(await cluster.wait(get(leader.store, "a"))).toBe("1");
@@ -199,7 +199,7 @@ describe("membership changes", () => {
   test("an unresponsive learner is not promoted, because the cluster would lose quorum", async () => {
     cluster = await createCluster(1);
     const { store } = cluster.leader();
-    const newMachine = await cluster.machine();
+    const newMachine = await cluster.addMachine();
     const { publicKeySha256: publicKey } = newMachine.identity;
     const role = "learner";
     const learner = {
@@ -229,7 +229,7 @@ describe("membership changes", () => {
     const [offline] = cluster.followers();
     if (offline === undefined) throw new Error("expected followers");
     offline.kill();
-    const newMachine = await cluster.machine();
+    const newMachine = await cluster.addMachine();
     await cluster.join(newMachine);
     await cluster.wait(leader.store.moveLeader(newMachine.store.status().memberId));
     await cluster.wait(offline.start());

@@ -77,7 +77,7 @@ async function join(cluster: StoreCluster, machine: StoreMachine): Promise<void>
 
 /** Restarts the machine as a joining server would: it joins the cluster again unless it already has a store. */
 async function restart(cluster: StoreCluster, machine: StoreMachine): Promise<void> {
-  if (machine.disk.isDown) machine.disk.restore();
+  if (machine.disk.isDown) machine.disk.restorePower();
   const hasStore = await containsStore(machine.disk, directory);
   const hasJoined = await startAndCatchUp(cluster, machine, () =>
     hasStore ? machine.start() : join(cluster, machine),
@@ -121,11 +121,11 @@ describe("A power cut at any disk operation", () => {
     const operations = await cutPowerAtEveryOperation(async (cut) => {
       const cluster = await clusterOf(2, cut);
       await fill(cluster, cluster.leader(), keyCount);
-      const machine = await cluster.machine();
+      const machine = await cluster.addMachine();
       machine.disk.cutPowerAt = cut;
       const completed = await startAndCatchUp(cluster, machine, () => join(cluster, machine));
       if (!completed) {
-        machine.disk.restore();
+        machine.disk.restorePower();
         if (await containsStore(machine.disk, directory)) withStoreCount++;
         else withoutStoreCount++;
         await restart(cluster, machine);
@@ -148,11 +148,11 @@ describe("A power cut at any disk operation", () => {
       if (machine === undefined) throw new Error("expected followers");
       await cluster.wait(machine.stop());
       await fill(cluster, cluster.leader(), 4 * keyCount, 6000);
-      machine.disk.operations = 0;
+      machine.disk.operationCount = 0;
       machine.disk.cutPowerAt = cut;
       const completed = await startAndCatchUp(cluster, machine, () => machine.start());
       if (!completed) {
-        machine.disk.restore();
+        machine.disk.restorePower();
         if ((await machine.disk.list(directory)).some((name) => name.startsWith("incoming-"))) partialSnapshotCount++;
         await restart(cluster, machine);
       }
@@ -172,7 +172,7 @@ describe("A power cut at any disk operation", () => {
       if (machine === undefined) throw new Error("expected followers");
       await cluster.wait(machine.stop());
       await damageLog(machine);
-      machine.disk.operations = 0;
+      machine.disk.operationCount = 0;
       machine.disk.cutPowerAt = cut;
       const completed = await startAndCatchUp(cluster, machine, () => machine.start());
       if (!completed) expect(await startAndCatchUp(cluster, machine, () => machine.start())).toBe(true);

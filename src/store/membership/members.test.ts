@@ -258,7 +258,7 @@ describe("a multi-member store", () => {
     isDroppingProposals = true;
     const write = put(follower.store, "a", "1");
     await cluster.clock.advance(5);
-    cluster.network.reset(follower.name);
+    cluster.network.resetConnections(follower.name);
     isDroppingProposals = false;
     await cluster.wait(write, 1000);
     expect(follower.store.status()).toMatchObject({ term, revision: 2 });
@@ -313,7 +313,7 @@ describe("a multi-member store", () => {
     cluster = await createCluster(1);
     const [first] = cluster.machines;
     if (first === undefined) throw new Error("expected one node");
-    const newcomer = await cluster.machine();
+    const newcomer = await cluster.addMachine();
     const { clusterId } = first.store.status();
     const added = await cluster.wait(
       first.store.memberAdd({

@@ -249,18 +249,18 @@ describe("A failed sync", () => {
       },
     });
     await put(store, "a", bytes("1"));
-    const syncs = disk.syncs;
+    const syncs = disk.syncCount;
     disk.failSyncs();
     expect((await rejection(put(store, "b", bytes("1")))).code).toBe("Unavailable");
-    expect(disk.syncs).toBe(syncs + 1);
+    expect(disk.syncCount).toBe(syncs + 1);
     expect(failure?.message).toContain("Cannot write the log in /data/wal");
     for (const request of [put(store, "c", bytes("1")), store.range(allKeys), store.compact(2), store.leaseGrant(5)])
       expect((await rejection(request)).code).toBe("Unavailable");
     expect(store.status().isLeader).toBe(false);
-    expect(disk.syncs).toBe(syncs + 1);
+    expect(disk.syncCount).toBe(syncs + 1);
     await store.close();
     disk.cutPower();
-    disk.restore();
+    disk.restorePower();
     const reopened = await open(disk);
     expect((await reopened.range({ key: bytes("a") })).count).toBe(1);
     expect((await reopened.range({ key: bytes("c") })).count).toBe(0);
@@ -276,9 +276,9 @@ describe("An idle store", () => {
     await put(store, "a", bytes("1"));
     await store.leaseGrant(7 * 24 * 3600);
     await clock.advance(60_000);
-    const before = disk.operations;
+    const before = disk.operationCount;
     await clock.advance(24 * 3600 * 1000);
-    expect(disk.operations).toBe(before);
+    expect(disk.operationCount).toBe(before);
     await store.close();
   });
 });

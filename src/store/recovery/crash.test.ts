@@ -92,10 +92,10 @@ const runUntilPowerCut = async (work: () => Promise<void>) => {
 async function runWithCuts(seed: number, cuts: readonly number[], ignoresSyncs = false): Promise<number> {
   const random = new SeededRandom(seed);
   const disk = new SimulatedDisk({ random });
-  disk.syncsAreLies = ignoresSyncs;
+  disk.ignoresSyncs = ignoresSyncs;
   const history: History = { next: 1, acknowledged: new Map(), tried: new Map(), revision: 1 };
   for (const cut of cuts) {
-    disk.operations = 0;
+    disk.operationCount = 0;
     disk.cutPowerAt = cut;
     let store: Store | undefined;
     await runUntilPowerCut(async () => {
@@ -105,14 +105,14 @@ async function runWithCuts(seed: number, cuts: readonly number[], ignoresSyncs =
     });
     disk.cutPower();
     await store?.close().catch(() => undefined);
-    disk.restore();
+    disk.restorePower();
   }
-  disk.operations = 0;
+  disk.operationCount = 0;
   const store = await open(disk, random);
   await check(store, history);
   await write(store, history, 24);
   await store.close();
-  return disk.operations;
+  return disk.operationCount;
 }
 
 /** Restarts the store and checks its data, then checks that new writes survive a power cut. */
@@ -127,7 +127,7 @@ async function restartAndCheck(
   await write(second, history, 3 * (seed % 3));
   disk.cutPower();
   await second.close().catch(() => undefined);
-  disk.restore();
+  disk.restorePower();
   const third = await open(disk, random).catch((error: unknown) => {
     throw new Error(`seed ${seed}`, { cause: error });
   });
@@ -257,10 +257,10 @@ describe("A power cut", () => {
           [`${spare}.tmp`, spare],
         ] as const)
           await disk.rename(from, to);
-        disk.cutPowerAt = disk.operations + cut;
+        disk.cutPowerAt = disk.operationCount + cut;
         await runUntilPowerCut(async () => write(await open(disk, random), history, 24));
         disk.cutPower();
-        disk.restore();
+        disk.restorePower();
         const last = await open(disk, random).catch((cause: unknown) => {
           throw new Error(`cut at ${cut}, seed ${seed}`, { cause });
         });
@@ -276,16 +276,16 @@ describe("A power cut", () => {
       const history: History = { next: 1, acknowledged: new Map(), tried: new Map(), revision: 1 };
       const first = await open(disk, random);
       await write(first, history, 3 * (1 + (seed % 5)));
-      disk.cutPowerAt = disk.operations + 1 + (seed % 3);
+      disk.cutPowerAt = disk.operationCount + 1 + (seed % 3);
       await runUntilPowerCut(() => write(first, history, 24));
       disk.cutPower();
       await first.close().catch(() => undefined);
-      disk.restore();
-      const before = disk.operations;
+      disk.restorePower();
+      const before = disk.operationCount;
       if (seed % 2 === 0) disk.failSyncs(1);
       else
         disk.beforeOperation = () => {
-          if (disk.operations === before + 1 + (seed % 5)) disk.killProcess();
+          if (disk.operationCount === before + 1 + (seed % 5)) disk.killProcess();
         };
       await runUntilPowerCut(async () => (await open(disk, random)).close());
       disk.failSyncs(0);

@@ -68,7 +68,7 @@ describe("rolling back a disk loses no acknowledged write", () => {
     const [rolledBack] = cluster.followers();
     if (rolledBack === undefined) throw new Error("expected two nodes");
     const image = rolledBack.disk.copy(new SeededRandom(1));
-    await cluster.join(await cluster.machine());
+    await cluster.join(await cluster.addMachine());
     await cluster.wait(put(leader.store, "last", "1"));
     const { memberId } = rolledBack.store.status();
     rolledBack.kill();

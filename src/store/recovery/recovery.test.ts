@@ -207,16 +207,16 @@ describe("A damaged single-member store", () => {
     await damageWrite(disk, writeCount - 1);
     const trial = disk.copy(new SeededRandom(2));
     await recoverFromSnapshot(optionsOf(trial));
-    const { operations } = trial;
-    expect(operations).toBeGreaterThan(10);
-    for (let cut = 1; cut <= operations; cut++) {
+    const { operationCount } = trial;
+    expect(operationCount).toBeGreaterThan(10);
+    for (let cut = 1; cut <= operationCount; cut++) {
       for (const seed of [1, 2, 3, 4, 5, 6]) {
         const interruptedDisk = disk.copy(new SeededRandom(seed * 1000 + cut));
         interruptedDisk.cutPowerAt = cut;
         await recoverFromSnapshot(optionsOf(interruptedDisk)).catch((error: unknown) => {
           if (!(error instanceof DiskError || error instanceof StoreError)) throw error;
         });
-        interruptedDisk.restore();
+        interruptedDisk.restorePower();
         const store = await open(interruptedDisk, "snapshot").catch((error: unknown) => {
           throw new Error(`cut at ${cut}, seed ${seed}`, { cause: error });
         });

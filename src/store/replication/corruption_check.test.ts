@@ -109,7 +109,7 @@ describe("the corruption check", () => {
         followers[1]?.store.memberRemove(memberId) ?? Promise.reject(new Error("there are followers")),
       );
       victim.kill();
-      const replacement = await testCluster.machine();
+      const replacement = await testCluster.addMachine();
       testCluster.machines.splice(testCluster.machines.indexOf(victim), 1);
       await testCluster.join(replacement);
       expect(await tryWrite(testCluster.leader().store)).toBe("none");
@@ -150,7 +150,7 @@ describe("the corruption check", () => {
 
   test("raises no false alarm for a member that lags, compacts later or started from a snapshot", async () => {
     cluster = await createCluster(2, 1, { corruptionCheckIntervalMs: 300, snapshotBytes: 20_000 });
-    cluster.network.slow("n1", "n2", [1, 400]);
+    cluster.network.setLatency("n1", "n2", [1, 400]);
     const leader = cluster.leader();
     const hashCount = countHashes();
     for (let at = 0; at < 400; at++) {
@@ -158,7 +158,7 @@ describe("the corruption check", () => {
       if (at % 20 === 19) await cluster.wait(leader.store.compact(leader.store.status().revision - 10));
     }
     cluster.network.heal();
-    await cluster.join(await cluster.machine());
+    await cluster.join(await cluster.addMachine());
     await cluster.wait(put(leader.store, "a", "1"));
     await cluster.clock.advance(5000);
     expect(alarms()).toEqual(["", "", ""]);

@@ -114,7 +114,7 @@ describe("leadership does not change", () => {
   test("when the leader's links to both followers are slow", async () => {
     const slowLink = (testCluster: StoreCluster) => {
       const leader = testCluster.leader().name;
-      for (const { name } of testCluster.followers()) testCluster.network.slow(leader, name, [300, 600]);
+      for (const { name } of testCluster.followers()) testCluster.network.setLatency(leader, name, [300, 600]);
       return async () => testCluster.clock.advance(1);
     };
     for (let seed = 1; seed <= 5; seed++)

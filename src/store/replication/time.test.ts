@@ -101,12 +101,12 @@ describe("A lease", () => {
     const store = await open();
     const { id } = await store.leaseGrant(15);
     await clock.advance(1);
-    const before = disk.operations;
+    const before = disk.operationCount;
     for (let at = 0; at < 360; at++) {
       await clock.advance(10_000);
       await store.leaseKeepAlive(id);
     }
-    expect(disk.operations).toBe(before);
+    expect(disk.operationCount).toBe(before);
     await store.close();
   });
 

@@ -124,16 +124,16 @@ describe("A snapshot from a peer", () => {
     const uninterrupted = new Exchange(source, baselineDisk);
     await uninterrupted.run();
     await uninterrupted.receiving.install(index);
-    const { operations } = baselineDisk;
-    expect(operations).toBeGreaterThan(8);
-    for (let cut = 1; cut <= operations; cut++) {
+    const { operationCount } = baselineDisk;
+    expect(operationCount).toBeGreaterThan(8);
+    for (let cut = 1; cut <= operationCount; cut++) {
       for (let seed = 1; seed <= 8; seed++) {
         const target = await receiverDisk(seed * 100 + cut);
-        target.cutPowerAt = target.operations + cut;
+        target.cutPowerAt = target.operationCount + cut;
         const exchange = new Exchange(source, target);
         await exchange.run();
         if (exchange.received > 0) await exchange.receiving.install(index).catch(() => undefined);
-        target.restore();
+        target.restorePower();
         if ((await readSnapshot(target, directory)) === undefined) {
           exchange.receiving = exchange.createReceiver();
           exchange.received = 0;
@@ -156,7 +156,7 @@ describe("A snapshot from a peer", () => {
       expect([exchange.received, exchange.sent[0]]).toEqual([1, false]);
       await exchange.receiving.install(index);
       target.cutPower();
-      target.restore();
+      target.restorePower();
       expect((await readSnapshot(target, directory))?.versions.length).toBe(60);
     }
   });

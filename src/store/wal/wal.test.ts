@@ -50,7 +50,7 @@ describe("The WAL", () => {
       disk.cutPower();
       await clock.advance(100);
       await Promise.all([appending, releasing]);
-      disk.restore();
+      disk.restorePower();
       disk.syncMs = [0, 0];
       const reopened = await open({ index, term: 3 });
       expect([seed, reopened.hardState.term, reopened.hardState.vote]).toEqual([seed, 3, 9n]);

@@ -69,19 +69,19 @@ describe("A witness's record on a disk", () => {
         const disk = new SimulatedDisk({ random: new SeededRandom(seed) });
         const file = await createUpdatedFile(disk);
         let acknowledged = 3;
-        disk.cutPowerAt = disk.operations + cut;
+        disk.cutPowerAt = disk.operationCount + cut;
         try {
           for (let next = 4; next <= 9; next++)
             if (await file.swap((await file.read()).version, recordAt(next, 10 * next))) acknowledged = next;
         } catch {
           // The power is cut.
         }
-        disk.restore();
+        disk.restorePower();
         const recovered = await WitnessFile.open(disk, "/w");
         expect([acknowledged, acknowledged + 1]).toContain(recovered.record.term);
         // The recovered record is durable.
         disk.cutPower();
-        disk.restore();
+        disk.restorePower();
         expect((await WitnessFile.open(disk, "/w")).record).toEqual(recovered.record);
       }
   });
@@ -123,10 +123,10 @@ describe("A witness's record on a disk", () => {
   test("is updated with two small writes and one sync, without growing", async () => {
     const disk = new SimulatedDisk({ random: new SeededRandom(1) });
     const file = await createUpdatedFile(disk);
-    const [writtenBefore, syncsBefore, usedBefore] = [disk.bytesWritten, disk.syncs, disk.usedBytes()];
+    const [writtenBefore, syncsBefore, usedBefore] = [disk.bytesWritten, disk.syncCount, disk.usedBytes()];
     await file.swap((await file.read()).version, recordAt(4, 40));
     expect(disk.bytesWritten - writtenBefore).toBe(130);
-    expect(disk.syncs - syncsBefore).toBe(1);
+    expect(disk.syncCount - syncsBefore).toBe(1);
     expect(disk.usedBytes()).toBe(usedBefore);
   });
 });

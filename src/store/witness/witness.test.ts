@@ -49,11 +49,11 @@ describe("two data members and a witness", () => {
 
   test("the witness writes nothing while both members are healthy", async () => {
     const { cluster, leader, follower, witness } = await startClusterWithWitness();
-    const before = [witness.disk.operations, witness.disk.bytesWritten];
+    const before = [witness.disk.operationCount, witness.disk.bytesWritten];
     for (let count = 0; count < 200; count++)
       await cluster.wait(put(count % 2 ? leader.store : follower.store, "a", "1"));
     await cluster.clock.advance(60_000);
-    expect([witness.disk.operations, witness.disk.bytesWritten]).toEqual(before);
+    expect([witness.disk.operationCount, witness.disk.bytesWritten]).toEqual(before);
     expect(witness.witness.record).toMatchObject({ lastTerm: 0, lastIndex: 0 });
     expect(
       leader.store
@@ -157,7 +157,7 @@ describe("two data members and a witness", () => {
 
   test("a witness tracks the member list and reports its new address after a restart", async () => {
     const { cluster, leader, follower, witness } = await startClusterWithWitness();
-    const third = await cluster.machine();
+    const third = await cluster.addMachine();
     await cluster.join(third);
     await cluster.until(() => witness.witness.members().length === 4);
     witness.kill();
@@ -174,7 +174,7 @@ describe("two data members and a witness", () => {
 
   test("a witness does not conclude that it was removed when a new member sends an empty member list", async () => {
     const { cluster, leader, follower, witness } = await startClusterWithWitness();
-    const newcomer = await cluster.machine();
+    const newcomer = await cluster.addMachine();
     const { clusterId } = leader.store.status();
     const { id: memberId } = await cluster.wait(
       leader.store.memberAdd({
@@ -286,11 +286,11 @@ describe("two data members and a register-backed witness", () => {
       if (other === undefined) throw new Error("expected two members");
       for (let count = 0; count < 20; count++) await cluster.wait(put(leader.store, "a", String(count)));
       await cluster.clock.advance(20_000);
-      expect(cluster.registers.swaps).toBe(0);
+      expect(cluster.registers.swapCount).toBe(0);
       leader.kill();
       await cluster.until(() => other.store.status().isLeader);
       await cluster.wait(put(other.store, "a", "without the first"));
-      expect(cluster.registers.swaps).toBeGreaterThan(0);
+      expect(cluster.registers.swapCount).toBeGreaterThan(0);
       // The log index stored in the register prevents the election of the first member, which lacks entries.
       other.kill();
       await cluster.wait(leader.start());

@@ -227,7 +227,7 @@ function memoryCause(observation: Observation, pod: Observed<Pod>, status: Statu
   return {
     id: "OutOfMemory",
     summary: `the container ${status.name} exceeded its memory limit of ${limit}`,
-    evidence: `it was killed ${times(Math.max(1, status.restartCount))} (${terminationText(termination)})`,
+    evidence: `it was killed ${formatTimes(Math.max(1, status.restartCount))} (${terminationText(termination)})`,
     remedy: {
       text: "Double the memory limit",
       command: command(["set", "resources", target(workload ?? podSubject(pod)), ...limitArgs], pod.metadata.namespace),
@@ -236,7 +236,7 @@ function memoryCause(observation: Observation, pod: Observed<Pod>, status: Statu
 }
 
 const podSubject = ({ metadata }: Observed<Pod>) => ({ typeName: "pod", name: metadata.name });
-const times = (count: number) => (count === 1 ? "once" : `${count} times`);
+const formatTimes = (count: number) => (count === 1 ? "once" : `${count} times`);
 
 function fullDiskCause(observation: Observation, pod: Observed<Pod>, status: Status): Cause | undefined {
   if (!hasCrashed(status)) return undefined;

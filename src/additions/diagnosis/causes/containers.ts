@@ -9,9 +9,9 @@ import { lastTermination, statusesOf } from "../pod_view.ts";
 
 /** One line for each container of a pod: its state, and its resource usage compared with its limits. */
 export function containerLines({ usage }: Observation, pod: Observed<Pod>): string[] {
-  const all = [...(pod.spec.initContainers ?? []), ...pod.spec.containers];
+  const containers = [...(pod.spec.initContainers ?? []), ...pod.spec.containers];
   return statusesOf(pod).map((status) => {
-    const limits = all.find(({ name }) => name === status.name)?.resources?.limits;
+    const limits = containers.find(({ name }) => name === status.name)?.resources?.limits;
     const used = usage.find((one) => one.pod === pod.metadata.name && one.container === status.name);
     const termination = status.ready ? undefined : lastTermination(status);
     const parts = [

@@ -8,16 +8,24 @@ import { timelineOf } from "./timeline.ts";
 export function diagnoseDeleted(
   name: string,
   namespace: string,
-  pastEvents: Observation["past"],
+  pastEvents: Observation["pastEvents"],
   nowMs: number,
 ): Diagnosis | undefined {
-  const emptyLists = { pods: [], events: [], nodes: [], services: [], claims: [], storageClasses: [], settings: [] };
+  const emptyLists = {
+    pods: [],
+    events: [],
+    nodes: [],
+    services: [],
+    claims: [],
+    storageClasses: [],
+    configObjects: [],
+  };
   const observation: Observation = {
     ...emptyLists,
     nowMs,
     subject: { kind: "", typeName: "", name, namespace },
     workload: undefined,
-    past: pastEvents,
+    pastEvents,
     lastLogLines: [],
     closedPorts: [],
     usage: [],

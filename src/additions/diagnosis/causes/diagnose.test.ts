@@ -61,11 +61,11 @@ function shop({ container, spec, status, containerStatus, events = [], observati
     services: [],
     claims: [],
     storageClasses: [],
-    settings: [],
+    configObjects: [],
     lastLogLines: [],
     closedPorts: [],
     usage: [],
-    past: [],
+    pastEvents: [],
     ...observation,
   } as unknown as Observation;
 }
@@ -267,7 +267,7 @@ test("the timeline lists changes in order and merges repeated steps", () => {
   const diagnosis = diagnose({
     ...base,
     workload: base.workload && { ...base.workload, revisions },
-    settings: [{ kind: "Secret", name: "login", createdMs: nowMs - 90 * 60_000, changedMs: nowMs - 3 * 60_000 }],
+    configObjects: [{ kind: "Secret", name: "login", createdMs: nowMs - 90 * 60_000, changedMs: nowMs - 3 * 60_000 }],
   });
   expect(diagnosis.timeline.map(({ text, count }) => [text, count])).toEqual([
     ["revision 1 was created with shop:1", 1],
@@ -286,7 +286,7 @@ test("a crash appears once in the timeline even if its event has an earlier rele
     message: "the container app ended: exit code 143, it was told to end",
   };
   const diagnosis = diagnose(
-    shop({ containerStatus: crashing({ exitCode: 143 }), observation: { past: [legacyEvent] } }),
+    shop({ containerStatus: crashing({ exitCode: 143 }), observation: { pastEvents: [legacyEvent] } }),
   );
   expect(diagnosis.timeline.map(({ text }) => text)).toEqual([
     "the container app exited: exit code 143, it received SIGTERM",
@@ -307,7 +307,7 @@ test("a recovered app still shows a crash from days ago and its last log lines",
     lastTimestamp: timeAgo(3000),
   });
   const past = [crash("shop-7d8c7dc949-lcp6p"), crash("shop-front-7d8c7dc949-lcp6p"), crash("shop-window")];
-  const diagnosis = diagnose(shop({ observation: { past } }));
+  const diagnosis = diagnose(shop({ observation: { pastEvents: past } }));
   expect(diagnosis.healthy).toBe(true);
   expect(diagnosis.timeline.map(({ text }) => text)).toEqual(["the container app exited: exit code 21"]);
   expect(diagnosis.lastLogLines).toEqual([
@@ -318,5 +318,5 @@ test("a recovered app still shows a crash from days ago and its last log lines",
     ...crash("shop-7", "FailedCreate"),
     involvedObject: { kind: "ReplicaSet", name: "shop-7" },
   };
-  expect(diagnose(shop({ observation: { past: [failedCreateEvent] } })).causes).toEqual([]);
+  expect(diagnose(shop({ observation: { pastEvents: [failedCreateEvent] } })).causes).toEqual([]);
 });

@@ -42,7 +42,7 @@ const maxPastLogs = 2;
 /** The last log lines of past crashes, newest first, except for containers that are already reported. */
 export function pastLogLines(observation: Observation, reported: readonly LastLogLines[]): LastLogLines[] {
   const isOwn = ownNameMatcher(observation);
-  return observation.past
+  return observation.pastEvents
     .filter((event) => isCrash(event) && isOwn(event.involvedObject.name ?? ""))
     .sort((a, b) => lastSeenMs(b) - lastSeenMs(a))
     .flatMap((event): LastLogLines[] => {

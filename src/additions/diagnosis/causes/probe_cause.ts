@@ -15,9 +15,10 @@ export function probeCause(observation: Observation, pod: Observed<Pod>, status:
     ({ name }) => name === status.name,
   );
   if (container === undefined) return undefined;
-  const field = `{${status.name}}`;
+  const fieldPathSuffix = `{${status.name}}`;
   const unhealthyEvent = eventsOf(observation, "Pod", pod.metadata.name, "Unhealthy").find(
-    ({ involvedObject }) => involvedObject.fieldPath === undefined || involvedObject.fieldPath.includes(field),
+    ({ involvedObject }) =>
+      involvedObject.fieldPath === undefined || involvedObject.fieldPath.includes(fieldPathSuffix),
   );
   const [, probeType, output = ""] = /^(Liveness|Readiness|Startup) probe (?:failed|errored)[^:]*: ([\s\S]*)$/.exec(
     unhealthyEvent?.message ?? "",

@@ -93,7 +93,7 @@ export function schedulingCauses(observation: Observation): Cause[] {
 
 function claimCauses(observation: Observation): Cause[] {
   const { pods, claims, storageClasses, subject } = observation;
-  const classes = storageClasses.map(({ metadata }) => metadata.name);
+  const classNames = storageClasses.map(({ metadata }) => metadata.name);
   const claimNames = new Set(
     pods
       .filter((pod) => !pod.spec.nodeName && !isDone(pod))
@@ -115,7 +115,7 @@ function claimCauses(observation: Observation): Cause[] {
     if (claim.status.phase === "Bound") return [];
     const problem = eventsOf(observation, "PersistentVolumeClaim", name, "ProvisioningFailed", "FailedBinding")[0];
     const className = claim.spec.storageClassName;
-    const isClassMissing = className !== undefined && className !== "" && !classes.includes(className);
+    const isClassMissing = className !== undefined && className !== "" && !classNames.includes(className);
     const bindingMode = storageClasses.find(({ metadata }) => metadata.name === className)?.volumeBindingMode;
     // A WaitForFirstConsumer PVC is bound only after its pod is scheduled, so something else is blocking the pod.
     if (problem === undefined && !isClassMissing && bindingMode === "WaitForFirstConsumer") return [];
@@ -127,7 +127,7 @@ function claimCauses(observation: Observation): Cause[] {
           : `the PVC ${name} is not bound to a volume`,
         evidence: problem?.message,
         remedy: {
-          text: `Available StorageClasses: ${classes.join(", ") || "none"}. The PVC holds no data: delete it, then re-create it with an available class`,
+          text: `Available StorageClasses: ${classNames.join(", ") || "none"}. The PVC holds no data: delete it, then re-create it with an available class`,
           command: command(["delete", "pvc", name], subject.namespace),
         },
       },

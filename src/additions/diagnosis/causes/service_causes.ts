@@ -20,7 +20,7 @@ export function serviceProblems(input: Reachability): Problem[] {
     const portProblems = selectorCause === undefined ? wrongPorts(input, service) : [];
     const works =
       selectorCause === undefined && portProblems.length < Math.max(1, expectedPorts(service, ingresses).length);
-    return { service, unselected: selectorCause, wrong: portProblems, works };
+    return { service, selectorCause, portProblems, works };
   });
   const impactOf = (isNeeded: boolean) => (isNeeded || !checks.some(({ works }) => works) ? "down" : "degraded");
   // A container without a readiness probe is ready before its process listens, so a closed port is normal just after it
@@ -28,7 +28,7 @@ export function serviceProblems(input: Reachability): Problem[] {
   const hasJustStarted = input.pods.some((pod) =>
     statusesOf(pod).some(({ state }) => isWithinGrace(state?.running?.startedAt, nowMs)),
   );
-  return checks.flatMap(({ service, unselected: selectorCause, wrong: portProblems }): Problem[] => [
+  return checks.flatMap(({ service, selectorCause, portProblems }): Problem[] => [
     ...(selectorCause === undefined
       ? []
       : [{ cause: selectorCause, impact: impactOf(ingressesRoutingTo([service], ingresses).length > 0) } as const]),

@@ -57,7 +57,7 @@ function mergeKeyOf(text: string): string {
 }
 
 /** Changes by users: new revisions, ConfigMaps and Secrets. */
-function userChangeSteps({ workload, settings }: Observation): Step[] {
+function userChangeSteps({ workload, configObjects }: Observation): Step[] {
   const steps: Step[] = [];
   for (const [at, revision] of (workload?.revisions ?? []).entries()) {
     const before = workload?.revisions[at - 1];
@@ -70,7 +70,7 @@ function userChangeSteps({ workload, settings }: Observation): Step[] {
     steps.push({ atMs: revision.atMs, text: text + note, count: 1 });
   }
   // Ignore a write within the first second, because a tool may write an object twice while creating it.
-  for (const { kind, name, createdMs, changedMs } of settings)
+  for (const { kind, name, createdMs, changedMs } of configObjects)
     if (changedMs !== undefined && changedMs > createdMs + 1000)
       steps.push({ atMs: changedMs, text: `the ${kind} ${name} was changed`, count: 1 });
     else steps.push({ atMs: createdMs, text: `the ${kind} ${name} was created`, count: 1 });
@@ -125,13 +125,13 @@ function nodeSteps({ nodes, pods, subject }: Observation): Step[] {
  * history if it is available.
  */
 function eventSteps(observation: Observation): Step[] {
-  const { events, past, pods } = observation;
+  const { events, pastEvents, pods } = observation;
   const belongsToSubject = ownNameMatcher(observation);
   // Existing pods report their last terminations in their status, so skip the duplicate events.
   const reportedTerminations = new Set(
     pods.flatMap((pod) => terminationSteps(pod).map(({ text }) => `${pod.metadata.name} ${text}`)),
   );
-  return (past.length === 0 ? events : past)
+  return (pastEvents.length === 0 ? events : pastEvents)
     .filter(
       ({ involvedObject, reason }) => belongsToSubject(involvedObject.name ?? "") && !omittedReasons.has(reason ?? ""),
     )

@@ -23,8 +23,8 @@ interface WorkloadStatus {
   readonly typeName: string;
   readonly metadata: { readonly namespace?: string | undefined; readonly name: string };
   readonly labels: Readonly<Record<string, string>> | undefined;
-  readonly wanted: number;
-  readonly ready: number;
+  readonly desiredCount: number;
+  readonly readyCount: number;
 }
 
 /**
@@ -37,22 +37,22 @@ export function applicationFindings(applications: Applications): Finding[] {
       typeName: "deployment",
       metadata,
       labels: spec.selector.matchLabels,
-      wanted: spec.replicas ?? 1,
-      ready: status.readyReplicas ?? 0,
+      desiredCount: spec.replicas ?? 1,
+      readyCount: status.readyReplicas ?? 0,
     })),
     ...applications.statefulSets.map(({ metadata, spec, status }) => ({
       typeName: "statefulset",
       metadata,
       labels: spec.selector?.matchLabels,
-      wanted: spec.replicas ?? 1,
-      ready: status.readyReplicas ?? 0,
+      desiredCount: spec.replicas ?? 1,
+      readyCount: status.readyReplicas ?? 0,
     })),
     ...applications.daemonSets.map(({ metadata, spec, status }) => ({
       typeName: "daemonset",
       metadata,
       labels: spec.selector?.matchLabels,
-      wanted: status.desiredNumberScheduled ?? 0,
-      ready: status.numberReady ?? 0,
+      desiredCount: status.desiredNumberScheduled ?? 0,
+      readyCount: status.numberReady ?? 0,
     })),
   ];
   return [
@@ -63,22 +63,22 @@ export function applicationFindings(applications: Applications): Finding[] {
 }
 
 function workloadFindings(
-  { typeName, metadata, labels, wanted, ready }: WorkloadStatus,
+  { typeName, metadata, labels, desiredCount, readyCount }: WorkloadStatus,
   pods: readonly Observed<Pod>[],
 ): Finding[] {
-  if (ready >= wanted) return [];
+  if (readyCount >= desiredCount) return [];
   const { namespace = "default", name } = metadata;
   const workloadPods = pods.filter((pod) => pod.metadata.namespace === namespace && hasLabels(pod, labels));
-  if (ready + workloadPods.filter(hasFinished).length >= wanted) return [];
+  if (readyCount + workloadPods.filter(hasFinished).length >= desiredCount) return [];
   const failingPod = workloadPods.find((pod) => !isReady(pod) && !isDone(pod));
-  const why = failingPod === undefined ? "" : `: ${podSummary(failingPod).status}`;
-  const isDown = ready === 0;
+  const reasonSuffix = failingPod === undefined ? "" : `: ${podSummary(failingPod).status}`;
+  const isDown = readyCount === 0;
   return [
     {
       id: isDown ? "AppDown" : "AppDegraded",
       about: `${namespace}/${name}`,
       severity: isDown ? "high" : "medium",
-      finding: `${namespace}/${name} ${isDown ? "is down" : "is degraded"}: ${ready} of ${wanted} pods ready${why}`,
+      finding: `${namespace}/${name} ${isDown ? "is down" : "is degraded"}: ${readyCount} of ${desiredCount} pods ready${reasonSuffix}`,
       risk: isDown ? "clients cannot reach the app" : "the app has less capacity, and another failure may take it down",
       command: command(["why", `${typeName}/${name}`], namespace),
       autoFixable: false,

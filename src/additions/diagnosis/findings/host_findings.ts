@@ -6,7 +6,7 @@ import { quoted } from "../command_text.ts";
 import type { Finding, Severity } from "../finding.ts";
 
 /** Checks one host. `sharedPorts` are the host ports that Services and pods use. */
-export function hostFindings(hostInfo: HostDiagnostics, sharedPorts: readonly number[] = []): Finding[] {
+export function hostFindings(hostInfo: HostDiagnostics, workloadPorts: readonly number[] = []): Finding[] {
   return [
     ...hostInfo.disks.flatMap(diskFindings),
     ...memoryFindings(hostInfo),
@@ -16,7 +16,7 @@ export function hostFindings(hostInfo: HostDiagnostics, sharedPorts: readonly nu
     ...shimFindings(hostInfo),
     ...bootFindings(hostInfo),
     ...inotifyFindings(hostInfo),
-    ...portFindings(hostInfo, sharedPorts),
+    ...portFindings(hostInfo, workloadPorts),
     ...hostInfo.missingPrograms.map(missingProgramFinding),
   ];
 }
@@ -294,21 +294,21 @@ function inotifyFindings({ inotify }: HostDiagnostics): Finding[] {
 }
 
 /** The ports that `wherry up` listens on, and their purposes. */
-const ownPorts: readonly (readonly [port: number, what: string])[] = [
+const wherryPorts: readonly (readonly [port: number, what: string])[] = [
   [6443, "the API"],
   [2380, "traffic between servers"],
   [10250, "metrics and logs"],
 ];
 /** The process names of Wherry, and of Bun when Wherry runs from source. */
-const ownPrograms = /wherry|^bun/;
+const wherryProcessPattern = /wherry|^bun/;
 
-function portFindings({ listening }: HostDiagnostics, sharedPorts: readonly number[]): Finding[] {
+function portFindings({ listening }: HostDiagnostics, workloadPorts: readonly number[]): Finding[] {
   const foreignListeners = listening.filter(
-    ({ protocol, program, isWherry }) => protocol === "TCP" && !isWherry && !ownPrograms.test(program ?? ""),
+    ({ protocol, program, isWherry }) => protocol === "TCP" && !isWherry && !wherryProcessPattern.test(program ?? ""),
   );
   return foreignListeners.flatMap(({ port, program = "another process" }): Finding[] => {
-    const wherryPurpose = ownPorts.find(([ownPort]) => ownPort === port)?.[1];
-    if (wherryPurpose === undefined && !sharedPorts.includes(port)) return [];
+    const wherryPurpose = wherryPorts.find(([ownPort]) => ownPort === port)?.[1];
+    if (wherryPurpose === undefined && !workloadPorts.includes(port)) return [];
     return [
       {
         id: "PortTaken",

@@ -26,7 +26,8 @@ export function lostHolders({ nodes, pods, volumes = [], nodeStorage = [], nowMs
     const about = `${namespace}/${name}`;
     const holderStatus = holderNode === undefined ? "no longer in the cluster" : "unreachable";
     const blockedReason = record.requested?.action === "promote" ? undefined : record.failoverBlocked;
-    const obstacle = blockedReason === undefined ? "" : `, and its automatic failover is blocked: ${blockedReason}`;
+    const blockedSuffix =
+      blockedReason === undefined ? "" : `, and its automatic failover is blocked: ${blockedReason}`;
     const problem = (evidence: string, text: string, commandLine: string, hint: string): VolumeProblem[] => [
       {
         about,
@@ -35,7 +36,7 @@ export function lostHolders({ nodes, pods, volumes = [], nodeStorage = [], nowMs
         risk: ` until ${holder} is back or the volume has another holder`,
         cause: {
           id: holderNode === undefined ? "VolumeOnRemovedNode" : "VolumeOnLostNode",
-          summary: `the replicated volume of the PVC ${about} is held by the node ${holder}, which is ${holderStatus}${obstacle}`,
+          summary: `the replicated volume of the PVC ${about} is held by the node ${holder}, which is ${holderStatus}${blockedSuffix}`,
           evidence,
           remedy: { text, command: commandLine },
         },
@@ -66,13 +67,13 @@ export function lostHolders({ nodes, pods, volumes = [], nodeStorage = [], nowMs
       if (report !== undefined) return report.find((copy) => copy.volume === volume.metadata.name)?.[age];
       return node === standby ? copyAgeMs(record, nowMs) : undefined;
     };
-    const newest = (age: "ageMs" | "ownAgeMs") =>
+    const newestCopy = (age: "ageMs" | "ownAgeMs") =>
       reachableNodes
         .map((node) => ({ node, ageMs: ageOn(node, age) }))
         .flatMap(({ node, ageMs }) => (ageMs === undefined ? [] : [{ node, ageMs }]))
         .sort((a, b) => a.ageMs - b.ageMs)[0];
-    const completeCopy = newest("ageMs");
-    const bestCopy = completeCopy ?? newest("ownAgeMs");
+    const completeCopy = newestCopy("ageMs");
+    const bestCopy = completeCopy ?? newestCopy("ownAgeMs");
     if (bestCopy === undefined) {
       const removeAdvice = holderNode === undefined ? "" : `run "${command(["delete", "node", holder])}", and then `;
       const haveAllReported = reachableNodes.every((node) => reportOf(node) !== undefined);

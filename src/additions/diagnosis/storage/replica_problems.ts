@@ -43,8 +43,8 @@ export function replicaFindings(input: ReplicaInput): Finding[] {
     const outage = outageOf(row, input);
     if (outage === undefined)
       return row.record === undefined ? [] : [...riskFindings(row, row.record, input), ...strandedFindings(row, input)];
-    const { id, summary, risk, next, hint } = outage;
-    const commandLine = `${next}   # ${hint}`;
+    const { id, summary, risk, remedyCommand, hint } = outage;
+    const commandLine = `${remedyCommand}   # ${hint}`;
     return [
       { id, about: row.about, severity: "high", finding: summary, risk, command: commandLine, autoFixable: false },
     ];
@@ -56,11 +56,11 @@ export function replicaCauses(input: ReplicaInput & { readonly pods: readonly Ob
   return replicatedVolumes(input)
     .filter(({ namespace, claim: name }) => podsUsing(input.pods, { namespace, name }).length > 0)
     .flatMap((row) => outageOf(row, input) ?? [])
-    .map(({ id, summary, risk, next, hint }) => ({
+    .map(({ id, summary, risk, remedyCommand, hint }) => ({
       id,
       summary,
       evidence: risk,
-      remedy: { text: `${hint.charAt(0).toUpperCase()}${hint.slice(1)}`, command: next },
+      remedy: { text: `${hint.charAt(0).toUpperCase()}${hint.slice(1)}`, command: remedyCommand },
     }));
 }
 
@@ -79,7 +79,7 @@ interface Outage extends Pick<Cause, "summary"> {
   readonly id: Cause["id"] & Finding["id"];
   readonly risk: string;
   /** The command to run. */
-  readonly next: string;
+  readonly remedyCommand: string;
   /** When or why to run the command. */
   readonly hint: string;
 }
@@ -92,7 +92,7 @@ function outageOf(row: VolumeProtection, input: ReplicaInput): Outage | undefine
       id: "ReplicaRecordUnreadable",
       summary: `the annotation ${replicaAnnotation} of the volume of the PVC ${about} is missing or unreadable`,
       risk: "no pod can start on the volume; its data is unchanged",
-      next: command(["get", "pv", volume.metadata.name, "-o", "yaml"]),
+      remedyCommand: command(["get", "pv", volume.metadata.name, "-o", "yaml"]),
       hint: "if a later release wrote it, upgrade Wherry; otherwise undo the edit",
     };
   const { state, holder, standby, reason, armed } = record;
@@ -102,7 +102,7 @@ function outageOf(row: VolumeProtection, input: ReplicaInput): Outage | undefine
       id: "VolumeFrozen",
       summary: `the pods that use the PVC ${about} are frozen, because the cluster has no quorum`,
       risk: "a volume with automatic failover stops without quorum, so that it never has two writers",
-      next: command(["member", "list"]),
+      remedyCommand: command(["member", "list"]),
       hint: "start the unreachable members; the pods then continue",
     };
   }
@@ -111,7 +111,7 @@ function outageOf(row: VolumeProtection, input: ReplicaInput): Outage | undefine
       id: "VolumeConflict",
       summary: `the copies of the PVC ${about} disagree with the cluster's record${reasonSuffix(reason)}`,
       risk: "no pod starts on the volume until you choose a copy; nothing is overwritten",
-      next: copiesCommand,
+      remedyCommand: copiesCommand,
       hint: `compare the copies, then choose one with "${command(["volume", "promote", claim, "--to", "NODE"], namespace)}"`,
     };
   if (state === "Fencing")
@@ -119,7 +119,7 @@ function outageOf(row: VolumeProtection, input: ReplicaInput): Outage | undefine
       id: "VolumeFrozen",
       summary: `the PVC ${about} is failing over from ${holder} to ${record.requested?.node ?? standby}`,
       risk: `its pods on ${holder} are frozen, and start on the other node after about 30 s`,
-      next: command(["get", "nodes"]),
+      remedyCommand: command(["get", "nodes"]),
       hint: "if it takes longer, check that the other node is ready",
     };
   if (state !== "Promoting" || (reason === undefined && stateAgeMs(record, input) < settleMs)) return undefined;
@@ -127,7 +127,7 @@ function outageOf(row: VolumeProtection, input: ReplicaInput): Outage | undefine
     id: "VolumePromotionStuck",
     summary: `the node ${holder} has not finished taking over the PVC ${about}${reasonSuffix(reason)}`,
     risk: "no pod starts on the volume until it has",
-    next: "journalctl -u wherry -n 30",
+    remedyCommand: "journalctl -u wherry -n 30",
     hint: `on ${holder}; it retries automatically after you fix the cause`,
   };
 }

@@ -39,52 +39,52 @@ export class UpgradeFiles {
    * The path of the staged executable: the unpacked version that the node will run next. The file is named "wherry",
    * because that name appears in process lists.
    */
-  readonly next: string;
+  readonly stagedPath: string;
   readonly #previousPath: string;
   /**
    * The path of a copy of the running executable. The copy is needed because another node on this host may replace the
    * original before this node is upgraded.
    */
   readonly #outgoingPath: string;
-  readonly #archives: string;
+  readonly #archiveDirectory: string;
   readonly #dataDir: string;
 
   constructor(dataDir: string) {
     this.directory = join(dataDir, "upgrade");
-    this.next = join(this.directory, "next", "wherry");
+    this.stagedPath = join(this.directory, "next", "wherry");
     this.#previousPath = join(this.directory, "previous", "wherry");
     this.#outgoingPath = join(this.directory, "outgoing", "wherry");
     this.#dataDir = dataDir;
-    this.#archives = join(this.directory, "archive");
+    this.#archiveDirectory = join(this.directory, "archive");
   }
 
-  attempt = () => readJson(join(this.directory, "attempt.json"), Attempt);
+  readAttempt = () => readJson(join(this.directory, "attempt.json"), Attempt);
   saveAttempt = (attempt: Attempt) => writeJson(join(this.directory, "attempt.json"), attempt);
-  staged = () => readJson(`${this.next}.json`, Executable);
+  readStaged = () => readJson(`${this.stagedPath}.json`, Executable);
 
   async writeChunk({ sha256, size, offset, data, keep }: ArchiveChunk): Promise<void> {
     const bytes = Buffer.from(data, "base64");
     if (offset + bytes.length > size) throw new Error(`the chunk at ${offset} ends after the archive's ${size} bytes`);
     if (offset === 0) {
       await this.discard(keep);
-      await mkdir(this.#archives, { recursive: true, mode: 0o700 });
-      const { bavail, bsize } = await statfs(this.#archives);
+      await mkdir(this.#archiveDirectory, { recursive: true, mode: 0o700 });
+      const { bavail, bsize } = await statfs(this.#archiveDirectory);
       const [free, needed] = [bavail * bsize, size + reserveBytes];
       if (free < needed)
         throw new Error(
           `the disk of ${this.directory} has ${formatBytes(free)} free, but an upgrade needs ${formatBytes(needed)}; free some space`,
         );
     }
-    const file = await realDisk.open(join(this.#archives, sha256), { create: true });
+    const file = await realDisk.open(join(this.#archiveDirectory, sha256), { create: true });
     await file.write(offset, bytes).finally(() => file.close());
   }
 
   async readChunk(sha256: string, offset: number): Promise<string> {
-    const file = await realDisk.open(join(this.#archives, sha256));
+    const file = await realDisk.open(join(this.#archiveDirectory, sha256));
     return Buffer.from(await file.read(offset, chunkBytes).finally(() => file.close())).toString("base64");
   }
 
-  architectureOf = (sha256: string) => architectureIn(join(this.#archives, sha256));
+  architectureOf = (sha256: string) => architectureIn(join(this.#archiveDirectory, sha256));
 
   /**
    * Stages the executable from the archive, or the previous executable if `archive` is undefined. The metadata file is
@@ -92,20 +92,20 @@ export class UpgradeFiles {
    */
   async stage(archive: ArchiveInfo | undefined): Promise<Executable> {
     const source = archive?.sha256 ?? "previous";
-    const staged = await this.staged();
+    const staged = await this.readStaged();
     if (staged?.source === source) return staged;
-    await rm(dirname(this.next), { recursive: true, force: true });
-    await mkdir(dirname(this.next), { recursive: true, mode: 0o700 });
-    if (archive === undefined) await linkOrCopy(this.#previousPath, this.next);
+    await rm(dirname(this.stagedPath), { recursive: true, force: true });
+    await mkdir(dirname(this.stagedPath), { recursive: true, mode: 0o700 });
+    if (archive === undefined) await linkOrCopy(this.#previousPath, this.stagedPath);
     else await this.#unpack(archive);
-    const executable = { version: await versionOf(this.next), source };
-    await writeJson(`${this.next}.json`, executable);
+    const executable = { version: await versionOf(this.stagedPath), source };
+    await writeJson(`${this.stagedPath}.json`, executable);
     await realDisk.syncDirectory(this.directory);
     return executable;
   }
 
   async #unpack({ sha256 }: ArchiveInfo): Promise<void> {
-    const archive = join(this.#archives, sha256);
+    const archive = join(this.#archiveDirectory, sha256);
     const hash = createHash("sha256");
     for await (const chunk of createReadStream(archive)) hash.update(chunk);
     const actual = hash.digest("hex");
@@ -113,14 +113,14 @@ export class UpgradeFiles {
       throw new Error(`the archive is damaged: its SHA-256 checksum is ${actual}, not ${sha256}; upload it again`);
     // Make the archive durable, because other nodes may still need to download it after a power failure.
     await syncPath(archive);
-    await realDisk.syncDirectory(this.#archives);
-    await unpack(archive, this.next);
+    await realDisk.syncDirectory(this.#archiveDirectory);
+    await unpack(archive, this.stagedPath);
   }
 
   /** Saves the running executable, so that a rollback is possible even if `install` never runs on this node. */
-  async keepOutgoing(running: string, version: string): Promise<void> {
+  async saveRunningExecutable(runningPath: string, version: string): Promise<void> {
     if ((await readJson(`${this.#outgoingPath}.json`, Executable))?.version !== version)
-      await this.#saveCopy(running, version, this.#outgoingPath);
+      await this.#saveCopy(runningPath, version, this.#outgoingPath);
   }
 
   async #saveCopy(executable: string, version: string, path: string): Promise<void> {
@@ -133,19 +133,19 @@ export class UpgradeFiles {
 
   /** Atomically replaces `executable` with the staged executable. Safe to retry until the final rename has happened. */
   async install(executable: string, version: string): Promise<void> {
-    if ((await this.staged())?.source === "previous") {
-      await replace(executable, this.next);
+    if ((await this.readStaged())?.source === "previous") {
+      await replace(executable, this.stagedPath);
       // Ignore errors: the rollback has succeeded, and the next start also deletes the previous executable.
       return this.discardPrevious().catch(() => undefined);
     }
-    await replace(executable, this.next, () => this.#saveCopy(executable, version, this.#previousPath));
+    await replace(executable, this.stagedPath, () => this.#saveCopy(executable, version, this.#previousPath));
   }
 
   /** Finishes an installation. The new version calls this at its first start. */
   async completeInstallation(executable: string, version: string, isUntried: boolean): Promise<void> {
     // Earlier releases install a hard link, which has the data directory's SELinux label. Restore the original
     // attributes.
-    if ((await isSameFile(executable, this.next)) && (await this.staged())?.source !== "previous")
+    if ((await isSameFile(executable, this.stagedPath)) && (await this.readStaged())?.source !== "previous")
       await copyAttributes(this.#previousPath, executable);
     const outgoing = await readJson(`${this.#outgoingPath}.json`, Executable);
     if (!isUntried || outgoing === undefined || outgoing.version === version) return;
@@ -158,7 +158,7 @@ export class UpgradeFiles {
    * Returns the version that `version` replaced, if its executable is still saved. Returns undefined after a manual
    * installation, because the saved executable then belongs to an earlier upgrade.
    */
-  async previous(version: string): Promise<EarlierVersion | undefined> {
+  async previousVersion(version: string): Promise<EarlierVersion | undefined> {
     const latest =
       (await this.#unrecordedPrevious()) ?? (await readRecord(realDisk, this.#dataDir))?.earlierVersions?.[0];
     return latest?.replacedBy === version && latest.executable !== undefined && existsSync(this.#previousPath)
@@ -173,7 +173,7 @@ export class UpgradeFiles {
   async #unrecordedPrevious(): Promise<EarlierVersion | undefined> {
     const metadata = await readJson(`${this.#previousPath}.json`, Executable);
     if (metadata === undefined) return undefined;
-    const attempt = await this.attempt();
+    const attempt = await this.readAttempt();
     const successfulAttempt = attempt?.phase === "failed" ? undefined : attempt;
     const { version } = metadata;
     return {
@@ -215,13 +215,13 @@ export class UpgradeFiles {
 
   /** Deletes what was staged, and every archive whose checksum is not in `keep`. */
   async discard(keep: readonly string[] = []): Promise<void> {
-    for (const path of [this.next, this.#outgoingPath]) {
+    for (const path of [this.stagedPath, this.#outgoingPath]) {
       await rm(`${path}.json`, { force: true });
       await rm(dirname(path), { recursive: true, force: true });
     }
-    if (keep.length === 0) return rm(this.#archives, { recursive: true, force: true });
-    for (const name of await readdir(this.#archives).catch(() => []))
-      if (!keep.includes(name)) await rm(join(this.#archives, name));
+    if (keep.length === 0) return rm(this.#archiveDirectory, { recursive: true, force: true });
+    for (const name of await readdir(this.#archiveDirectory).catch(() => []))
+      if (!keep.includes(name)) await rm(join(this.#archiveDirectory, name));
   }
 }
 

@@ -64,7 +64,7 @@ async function boot(version: string, options: Partial<InstallationOptions> = {})
     version,
     executable,
     args: ["up"],
-    running: executable,
+    runningPath: executable,
     bootId: async () => "first boot",
     uptimeMs: () => 0,
     clock: realClock,
@@ -360,7 +360,7 @@ test.each([
 ])("a node with a shared executable can be upgraded and rolled back if it %s", async (_, hasRestarted) => {
   const running = join(directory, "running");
   linkSync(executable, running);
-  let { node } = await boot("0.2.0", { running });
+  let { node } = await boot("0.2.0", { runningPath: running });
   await stage(node, archiveOf(script("0.3.0")));
   installManually(oldScript());
   expect((await statusOf(node)).blocker).toBeUndefined();

@@ -23,7 +23,7 @@ export interface InstallationOptions {
   readonly executable: string;
   readonly args: readonly string[];
   /** A path that resolves to the running executable, even after `executable` has been replaced. */
-  readonly running: string;
+  readonly runningPath: string;
   /** Returns an ID that changes when the host restarts. */
   readonly bootId: () => Promise<string>;
   /** Milliseconds since the host started. */
@@ -45,7 +45,7 @@ export class NodeInstallation implements Installation {
   readonly #options: InstallationOptions;
   readonly #files: UpgradeFiles;
   readonly #probation: Probation;
-  readonly #stopping = Promise.withResolvers<number>();
+  readonly #shutdownRequested = Promise.withResolvers<number>();
   #attempt: Attempt | undefined;
   #isTrial = false;
   #readySinceMs: number | undefined;
@@ -60,8 +60,8 @@ export class NodeInstallation implements Installation {
   }
 
   /** Resolves to the exit code when the node has to shut down. Call `afterShutdown` then. */
-  get stopping(): Promise<number> {
-    return this.#stopping.promise;
+  get shutdownRequested(): Promise<number> {
+    return this.#shutdownRequested.promise;
   }
 
   /** Records that the node has become ready. Never throws. */
@@ -81,9 +81,9 @@ export class NodeInstallation implements Installation {
       print(`error: ${tooOldMessage}`);
       return 2;
     }
-    const attempt = await this.#files.attempt();
+    const attempt = await this.#files.readAttempt();
     this.#attempt = attempt;
-    this.#isTrial = executable === (await realpath(this.#files.next).catch(() => undefined));
+    this.#isTrial = executable === (await realpath(this.#files.stagedPath).catch(() => undefined));
     if (this.#isTrial) {
       this.#stopWithParent(process.ppid);
       return undefined;
@@ -143,13 +143,13 @@ export class NodeInstallation implements Installation {
     let isInterrupted = false;
     try {
       if (attempt.phase === "trying") throw new Error(`the node was restarted while it was trying ${attempt.version}`);
-      if ((await files.staged())?.version !== attempt.version) throw new Error("the staged executable is missing");
+      if ((await files.readStaged())?.version !== attempt.version) throw new Error("the staged executable is missing");
       if (attempt.phase === "requested") {
         await files.saveAttempt({ ...attempt, phase: "trying" });
         print(`trying Wherry ${attempt.version}; if it does not become healthy, ${version} starts again`);
-        const result = await runTrial(files.next, args, attempt.timeoutMs, clock);
+        const result = await runTrial(files.stagedPath, args, attempt.timeoutMs, clock);
         isInterrupted = result.isInterrupted;
-        if ((await files.attempt())?.phase !== "confirmed")
+        if ((await files.readAttempt())?.phase !== "confirmed")
           throw new Error(`version ${attempt.version} ${result.outcome}; see the node's log`);
       }
       await files.install(executable, version).catch((error: unknown) => {
@@ -181,7 +181,7 @@ export class NodeInstallation implements Installation {
   #stopWithParent(parent: number): void {
     this.#options.clock.schedule(500, () => {
       if (process.ppid === parent) this.#stopWithParent(parent);
-      else this.#stopping.resolve(1);
+      else this.#shutdownRequested.resolve(1);
     });
   }
 
@@ -217,7 +217,7 @@ export class NodeInstallation implements Installation {
     if (blocker !== undefined) throw new Error(blocker);
     if (request.type === "try") {
       const { id, version, timeoutMs } = request;
-      if ((await files.staged())?.version !== version) throw new Error(`version ${version} is not staged`);
+      if ((await files.readStaged())?.version !== version) throw new Error(`version ${version} is not staged`);
       const replacement = await this.#replacementVersion();
       if (replacement !== undefined && replacement !== version) throw new Error(this.#replacedMessage());
       await this.#saveAttemptAndStop({ id, version, timeoutMs, phase: "requested" });
@@ -238,9 +238,12 @@ export class NodeInstallation implements Installation {
     const { version } = await this.#files.stage(archive);
     const tooOldMessage = await whyTooOld(realDisk, this.#options.dataDir, version);
     if (tooOldMessage !== undefined) throw new Error(tooOldMessage);
-    const { executable, running, version: runningVersion } = this.#options;
+    const { executable, runningPath, version: runningVersion } = this.#options;
     if (archive === undefined || version === runningVersion) return;
-    await this.#files.keepOutgoing((await isSameFile(executable, running)) ? executable : running, runningVersion);
+    await this.#files.saveRunningExecutable(
+      (await isSameFile(executable, runningPath)) ? executable : runningPath,
+      runningVersion,
+    );
   }
 
   /**
@@ -248,8 +251,8 @@ export class NodeInstallation implements Installation {
    * another node on this host replaces the file.
    */
   async #replacementVersion(): Promise<string | undefined> {
-    const { executable, running, version } = this.#options;
-    if (await isSameFile(executable, running)) return undefined;
+    const { executable, runningPath, version } = this.#options;
+    if (await isSameFile(executable, runningPath)) return undefined;
     const fileStats = await stat(executable).catch(() => undefined);
     const file = `${fileStats?.ino} ${fileStats?.ctimeMs}`;
     if (this.#replacementVersionCache?.file !== file)
@@ -265,7 +268,7 @@ export class NodeInstallation implements Installation {
   async #saveAttemptAndStop(attempt: Attempt): Promise<void> {
     await this.#files.saveAttempt(attempt);
     this.#attempt = attempt;
-    this.#options.clock.schedule(shutdownDelayMs, () => this.#stopping.resolve(0));
+    this.#options.clock.schedule(shutdownDelayMs, () => this.#shutdownRequested.resolve(0));
   }
 
   async #status(): Promise<NodeStatus> {
@@ -278,9 +281,9 @@ export class NodeInstallation implements Installation {
       architecture: processArchitecture(),
       blocker: replacement === undefined ? blocker : this.#replacedMessage(),
       replacement,
-      staged: (await this.#files.staged())?.version,
-      previous: (await this.#files.previous(version))?.version,
-      crashes: this.#probation.crashes,
+      staged: (await this.#files.readStaged())?.version,
+      previous: (await this.#files.previousVersion(version))?.version,
+      crashes: this.#probation.crashCount,
       attempt: this.#attempt,
     };
   }

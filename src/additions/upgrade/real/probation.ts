@@ -64,25 +64,25 @@ export class Probation {
   readonly #files: UpgradeFiles;
   readonly #options: ProbationOptions;
   readonly #statePath: string;
-  readonly #runPath: string;
+  readonly #runMarkerPath: string;
   #state: State | undefined;
-  #run: RunMarker | undefined;
+  #runMarker: RunMarker | undefined;
 
   constructor(files: UpgradeFiles, options: ProbationOptions) {
     this.#files = files;
     this.#options = options;
     this.#statePath = join(files.directory, "probation.json");
-    this.#runPath = join(files.directory, "running.json");
+    this.#runMarkerPath = join(files.directory, "running.json");
   }
 
-  get crashes(): number | undefined {
+  get crashCount(): number | undefined {
     return this.#state?.crashes.length;
   }
 
   /** Call this when an upgrade has installed this version. */
   async begin(): Promise<void> {
     await this.#end();
-    if ((await this.#files.previous(this.#options.version)) !== undefined)
+    if ((await this.#files.previousVersion(this.#options.version)) !== undefined)
       await this.#save({ version: this.#options.version, crashes: [] });
   }
 
@@ -100,32 +100,35 @@ export class Probation {
     // Another process still holds the lock, so this one will fail to start anyway.
     if (unlock === undefined || this.#state === undefined) return "start";
     await unlock();
-    const [lastRun, bootId] = [await readJson(this.#runPath, RunMarker), await this.#options.bootId()];
-    await rm(this.#runPath, { force: true }).catch(() => undefined);
+    const [lastRun, bootId] = [await readJson(this.#runMarkerPath, RunMarker), await this.#options.bootId()];
+    await rm(this.#runMarkerPath, { force: true }).catch(() => undefined);
     // A marker from an earlier boot means that the host rebooted or lost power, which does not count as a crash.
     if (lastRun?.bootId === bootId) {
       const crash = { afterMs: Math.min(uptimeMs() - lastRun.startedMs, probationMs), wasReady: lastRun.wasReady };
       await this.#save({ ...this.#state, crashes: [...this.#state.crashes, crash] });
     }
     const next = this.#state.crashes.length < crashLimit ? "start" : await this.#rollBack(this.#state);
-    if (next === "start") await this.#saveRun({ bootId, startedMs: uptimeMs(), wasReady: false });
+    if (next === "start") await this.#saveRunMarker({ bootId, startedMs: uptimeMs(), wasReady: false });
     return next;
   }
 
   async markReady(): Promise<void> {
-    const [state, run] = [this.#state, this.#run];
+    const [state, run] = [this.#state, this.#runMarker];
     if (state === undefined || run === undefined || run.wasReady) return;
     this.#options.clock.schedule(probationMs, () => void this.#end());
     // This start succeeded, so the earlier failures to start were not caused by the executable.
     const crashes = state.crashes.filter(({ wasReady }) => wasReady);
-    await Promise.all([this.#save({ version: state.version, crashes }), this.#saveRun({ ...run, wasReady: true })]);
+    await Promise.all([
+      this.#save({ version: state.version, crashes }),
+      this.#saveRunMarker({ ...run, wasReady: true }),
+    ]);
   }
 
   /** Records a clean stop. This is synchronous because the process may be exiting. */
   markStopped(): void {
-    if (this.#run === undefined) return;
-    this.#run = undefined;
-    this.#removeRun();
+    if (this.#runMarker === undefined) return;
+    this.#runMarker = undefined;
+    this.#removeRunMarker();
   }
 
   async #rollBack(state: State): Promise<NextAction> {
@@ -138,9 +141,9 @@ export class Probation {
       const previous = await stagePrevious(this.#files, dataDir, version);
       print(`${reason}; trying the previous version, ${previous}`);
       const requiredUptimeMs = Math.max(...crashes.map(({ afterMs }) => afterMs)) + marginMs;
-      const result = await runTrial(this.#files.next, args, readyTimeoutMs, clock, requiredUptimeMs);
+      const result = await runTrial(this.#files.stagedPath, args, readyTimeoutMs, clock, requiredUptimeMs);
       if (result.isInterrupted) return "exit";
-      if (!result.isProven) throw new Error(`${previous} ${result.outcome} too, so the cause is not the new version`);
+      if (!result.hasPassed) throw new Error(`${previous} ${result.outcome} too, so the cause is not the new version`);
       if (crashes.at(-1)?.wasReady === false && state.previousStarts !== true) {
         // The new version may have failed only because a port or disk was unavailable until just before the trial.
         print(`Wherry ${previous} starts; trying ${version} once more`);
@@ -173,16 +176,16 @@ export class Probation {
     await writeJson(this.#statePath, state).catch(() => undefined);
   }
 
-  async #saveRun(run: RunMarker): Promise<void> {
-    this.#run = run;
-    await writeJson(this.#runPath, run).catch(() => undefined);
+  async #saveRunMarker(run: RunMarker): Promise<void> {
+    this.#runMarker = run;
+    await writeJson(this.#runMarkerPath, run).catch(() => undefined);
     // If the node was stopped while the marker was being written, delete the marker again.
-    if (this.#run === undefined) this.#removeRun();
+    if (this.#runMarker === undefined) this.#removeRunMarker();
   }
 
-  #removeRun(): void {
+  #removeRunMarker(): void {
     try {
-      rmSync(this.#runPath, { force: true });
+      rmSync(this.#runMarkerPath, { force: true });
     } catch {
       // The stop will count as a crash. This cannot cause a rollback, because staging the previous version also fails
       // on a disk that is not writable.
@@ -190,8 +193,8 @@ export class Probation {
   }
 
   async #end(): Promise<void> {
-    [this.#state, this.#run] = [undefined, undefined];
-    this.#removeRun();
+    [this.#state, this.#runMarker] = [undefined, undefined];
+    this.#removeRunMarker();
     await realDisk.remove(this.#statePath).catch(() => undefined);
   }
 }

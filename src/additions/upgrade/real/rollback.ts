@@ -13,7 +13,7 @@ import { UpgradeFiles } from "./files.ts";
  * executable is missing or too old for the stored data.
  */
 export async function stagePrevious(files: UpgradeFiles, dataDir: string, version: string): Promise<string> {
-  const previous = (await files.previous(version))?.version;
+  const previous = (await files.previousVersion(version))?.version;
   if (previous === undefined)
     throw new Error(
       `there is nothing to roll back: ${dataDir} has no executable that wherry upgrade replaced with ${version}`,
@@ -26,7 +26,7 @@ export async function stagePrevious(files: UpgradeFiles, dataDir: string, versio
 }
 
 async function throwIfTooOld(files: UpgradeFiles, dataDir: string, version: string): Promise<void> {
-  const { version: previous = version, backup } = (await files.previous(version)) ?? {};
+  const { version: previous = version, backup } = (await files.previousVersion(version)) ?? {};
   const tooOldReason = await whyTooOld(realDisk, dataDir, previous);
   const backupHint =
     backup === undefined ? "" : `. The backup from before the upgrade is ${backup.path} on ${backup.node}`;
@@ -59,7 +59,7 @@ export async function installPrevious(files: UpgradeFiles, { dataDir, version, e
   await files.install(executable, version);
   // Ignore cleanup errors, such as a full disk, because the rollback has already succeeded.
   await files.discard().catch(() => undefined);
-  const attempt = await files.attempt();
+  const attempt = await files.readAttempt();
   if (attempt !== undefined)
     await files.saveAttempt({ ...attempt, phase: "failed", error: reason }).catch(() => undefined);
 }

@@ -16,7 +16,7 @@ export function installationOfProcess({ whyUpgradeForbidden, ...options }: Proce
     ...options,
     executable,
     args: process.argv.slice(2),
-    running: "/proc/self/exe",
+    runningPath: "/proc/self/exe",
     bootId,
     uptimeMs: () => uptime() * 1000,
     clock: realClock,

@@ -13,7 +13,7 @@ export interface TrialResult {
   /** True if this process received SIGTERM or SIGINT during the trial. */
   readonly isInterrupted: boolean;
   /** True if the child became ready, and ran for `requiredUptimeMs`. */
-  readonly isProven: boolean;
+  readonly hasPassed: boolean;
 }
 
 export async function runTrial(
@@ -28,7 +28,7 @@ export async function runTrial(
   requiredUptimeMs?: number,
 ): Promise<TrialResult> {
   const exit = Promise.withResolvers<string>();
-  let [isInterrupted, hasTimedOut, isProven] = [false, false, false];
+  let [isInterrupted, hasTimedOut, hasPassed] = [false, false, false];
   const startedMs = clock.monotonicMs();
   const child = spawn(executable, args, {
     stdio: ["ignore", requiredUptimeMs === undefined ? "inherit" : "pipe", "inherit"],
@@ -52,7 +52,7 @@ export async function runTrial(
       if (!line.startsWith("ready ") || hasTimedOut) return;
       timers[0]?.cancel();
       const pass = () => {
-        isProven = true;
+        hasPassed = true;
         stop();
       };
       timers.push(clock.schedule(Math.max(0, startedMs + requiredUptimeMs - clock.monotonicMs()), pass));
@@ -67,6 +67,6 @@ export async function runTrial(
   process.off("SIGTERM", interrupt).off("SIGINT", interrupt).off("SIGHUP", ignore);
   child.stdout?.destroy();
   for (const timer of timers) timer.cancel();
-  if (isInterrupted) return { outcome: "was stopped before it was confirmed", isInterrupted, isProven: false };
-  return { outcome: hasTimedOut ? `was not healthy within ${timeoutMs / 1000} s` : outcome, isInterrupted, isProven };
+  if (isInterrupted) return { outcome: "was stopped before it was confirmed", isInterrupted, hasPassed: false };
+  return { outcome: hasTimedOut ? `was not healthy within ${timeoutMs / 1000} s` : outcome, isInterrupted, hasPassed };
 }

@@ -43,7 +43,7 @@ export const tcpPortsOf = <T extends NamedPort>(ports: readonly T[]): T[] =>
  * Picks the HTTP port: the only TCP port, or else the port named "http", or else port 80. Returns undefined otherwise,
  * so that the user must choose, because a guess could publish a database or metrics port.
  */
-export function obviousHttpPort<T extends NamedPort>(ports: readonly T[]): T | undefined {
+export function defaultHttpPort<T extends NamedPort>(ports: readonly T[]): T | undefined {
   const tcp = tcpPortsOf(ports);
   return tcp.length === 1 ? tcp[0] : (tcp.find(({ name }) => name === "http") ?? tcp.find(({ port }) => port === 80));
 }

@@ -35,7 +35,7 @@ export function define(cli: Cli) {
   return statusCommand(cli, new Map());
 }
 
-function statusCommand(cli: Cli, probes: ProbeCache) {
+function statusCommand(cli: Cli, probeCache: ProbeCache) {
   return new Command()
     .description(
       "Show the health of the cluster: API, quorum, nodes, apps, sources, disks, backups, volumes and alerts",
@@ -50,7 +50,7 @@ function statusCommand(cli: Cli, probes: ProbeCache) {
       if (watch === true) {
         const { watchStatus } = await import("../../status/live_view.ts");
         const runOnce = (capturingCli: Cli): Promise<unknown> =>
-          statusCommand(capturingCli, probes).parseAsync([], { from: "user" });
+          statusCommand(capturingCli, probeCache).parseAsync([], { from: "user" });
         await watchStatus(cli, runOnce);
         return;
       }
@@ -72,7 +72,7 @@ function statusCommand(cli: Cli, probes: ProbeCache) {
       let healthy = problems.length === 0;
       const report: Record<string, unknown> = { server: api.server, version, apiProblems: problems };
       let areAppsUp = true;
-      const finish = async (clusterHealthy: boolean) => {
+      const printReport = async (clusterHealthy: boolean) => {
         const isHealthy = clusterHealthy && areAppsUp;
         await cli.print(
           output === "json"
@@ -125,7 +125,7 @@ function statusCommand(cli: Cli, probes: ProbeCache) {
           'Last resort:\tif they are permanently lost, restart this server with "wherry up --recover majority"',
           "\tto continue as a one-server cluster; recent writes may be lost",
         );
-        return finish(false);
+        return printReport(false);
       }
       const objects = await Promise.all([
         readList(api, nodeKind, undefined),
@@ -141,7 +141,7 @@ function statusCommand(cli: Cli, probes: ProbeCache) {
         // collected so far, because they help to find the cause.
         lines.push(`Objects:\tcannot be read: ${objects.message}`);
         report.error = objects.message;
-        return finish(false);
+        return printReport(false);
       }
       const [nodes, pods, services, deployments] = objects;
       const now = cli.env.clock.now();
@@ -196,7 +196,7 @@ function statusCommand(cli: Cli, probes: ProbeCache) {
         `Workloads:\t${pluralize(deployments.length, "deployment")}, ${pluralize(services.length, "service")}`,
       );
       const [apps, diskFindings, sources] = await Promise.all([
-        readClosedRoutes(cli).then((closedRoutes) => readApps(cli, { pods, services, closedRoutes }, probes)),
+        readClosedRoutes(cli).then((closedRoutes) => readApps(cli, { pods, services, closedRoutes }, probeCache)),
         readDiskFindings(cli),
         visibleSources(cli),
       ]);
@@ -254,7 +254,7 @@ function statusCommand(cli: Cli, probes: ProbeCache) {
         report.alerts = { healthy: alerts.isHealthy, message: alerts.text };
         lines.push(`Alerts:\t${alerts.text}`);
       }
-      await finish(healthy);
+      await printReport(healthy);
     });
 }
 

@@ -39,7 +39,7 @@ export function define(cli: Cli) {
       // The annotation tells the leader to send the test message, just as it sends real alerts. Poll for the result.
       for (const sinceMs = clock.monotonicMs(); clock.monotonicMs() - sinceMs < timeoutMs; ) {
         await sleep(clock, pollIntervalMs);
-        const testReport = (await findAlertReport(api))?.trial;
+        const testReport = (await findAlertReport(api))?.testResult;
         if (testReport?.asked !== requestedAt) continue;
         for (const { to: target, problem } of testReport.results)
           await cli.print(problem === undefined ? `Sent: ${target}` : `NOT sent: ${target}: ${problem}`);

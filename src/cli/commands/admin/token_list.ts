@@ -19,8 +19,8 @@ export function define(cli: Cli) {
     .addHelpText("after", "\nExample:\n  wherry token list")
     .action(async ({ output }) => {
       const { api } = await cli.session();
-      const select = { fieldSelector: `type=${bootstrapTokenType}` };
-      const tokens = (await readList(api, secretKind, bootstrapTokenNamespace, select))
+      const selector = { fieldSelector: `type=${bootstrapTokenType}` };
+      const tokens = (await readList(api, secretKind, bootstrapTokenNamespace, selector))
         .map((secret) => ({
           id: tokenField(secret, "token-id"),
           roles: joinRolesOf(secret),

@@ -43,11 +43,11 @@ export function define(cli: Cli) {
       const node = {
         dataDir: directory,
         dockerHost: localNode.dockerHost,
-        program: !keepProgram && requestedDataDir === undefined,
+        removesBinary: !keepProgram && requestedDataDir === undefined,
       };
       const warning = await describeUnrecognizedEntries(disk, directory);
       if (warning !== undefined) await cli.warn(`Warning: ${warning}`);
-      const itemsToRemove = await uninstall.survey(node);
+      const itemsToRemove = await uninstall.list(node);
       if (itemsToRemove.length === 0) return cli.print(`There is no node in ${directory}: nothing to remove.`);
       if (yes !== true) {
         if (!terminal.inputIsTerminal)

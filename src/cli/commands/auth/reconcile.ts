@@ -28,7 +28,7 @@ export function define(cli: Cli) {
     .action(async ({ filename, recursive, dryRun = "none", output, ...removals }) => {
       if (filename === undefined) throw new UsageError("must specify -f FILE (or - for standard input)");
       if (dryRun === "server") throw new UsageError("--dry-run=server for command reconcile is not supported yet");
-      const { manifests, broken: manifestErrors } = await readManifestsAndErrors(cli, { filename, recursive });
+      const { manifests, errors: manifestErrors } = await readManifestsAndErrors(cli, { filename, recursive });
       const errors = [...manifestErrors];
       let isFirst = true;
       for (const manifest of manifests) {

@@ -93,7 +93,7 @@ export function define(cli: Cli) {
         await removeSchedule(client);
         return cli.print("Scheduled backups are turned off.");
       }
-      if (!hasSettings) return show(cli, client);
+      if (!hasSettings) return printSchedule(cli, client);
       checkValues(schedule, retention);
       const previous = await findScheduleToReplace(client);
       if (previous === undefined && schedule === undefined)
@@ -196,7 +196,7 @@ function keptBackupName(cli: Cli, to: string, state: BackupState | undefined, fi
   throw new UsageError(`${name} is not kept beyond the policy: wherry backup schedule lists the backups that are`);
 }
 
-async function show(cli: Cli, client: Client): Promise<void> {
+async function printSchedule(cli: Cli, client: Client): Promise<void> {
   const schedule = await findSchedule(client);
   if (schedule === undefined) return cli.print("No backups are scheduled: see wherry backup schedule --help");
   const state = await findBackupState(client);

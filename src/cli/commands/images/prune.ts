@@ -94,11 +94,13 @@ async function findUnusedImages(cli: Cli, host: DockerHost, names: readonly stri
   const images = await listNodeImages(cli, host.nodeName ?? (await nodeNameOfSshTarget(cli, name)));
   if (images.some(({ isRemovable }) => isRemovable === undefined))
     throw new Error("its version of Wherry does not report which images can be pulled again. Upgrade the node");
-  const lines = async (args: readonly string[]) =>
+  const dockerOutputLines = async (args: readonly string[]) =>
     (await readOutput(docker(args), `query Docker on ${name}`)).split("\n").filter((line) => line !== "");
-  const containers = await lines(["container", "ls", "--all", "--quiet", "--no-trunc"]);
+  const containers = await dockerOutputLines(["container", "ls", "--all", "--quiet", "--no-trunc"]);
   const usedIds = new Set(
-    containers.length === 0 ? [] : await lines(["container", "inspect", "--format", "{{.Image}}", ...containers]),
+    containers.length === 0
+      ? []
+      : await dockerOutputLines(["container", "inspect", "--format", "{{.Image}}", ...containers]),
   );
   for (const reference of names.filter((imageName) => imageName.includes("sha256:")))
     usedIds.add((await inspectImage(host, reference))?.Id ?? reference);

@@ -58,10 +58,10 @@ export function define(cli: Cli) {
       const { clock } = cli.env;
       const deadlineMs = flags.timeout > 0 ? clock.monotonicMs() + flags.timeout : Number.POSITIVE_INFINITY;
       const options: EvictionOptions = {
-        evict: flags.disableEviction !== true,
+        usesEvictionApi: flags.disableEviction !== true,
         deleteOptions: flags.gracePeriod >= 0 ? { gracePeriodSeconds: flags.gracePeriod } : {},
         remainingMs: () => Math.max(0, deadlineMs - clock.monotonicMs()),
-        timeout: durationText(flags.timeout),
+        timeoutText: durationText(flags.timeout),
       };
       const dryRunSuffix = { none: "", client: " (dry run)", server: " (server dry run)" }[flags.dryRun ?? "none"];
       const pendingNodes: string[] = [];
@@ -99,11 +99,11 @@ export function define(cli: Cli) {
 
 interface EvictionOptions {
   /** True to use the Eviction API, and false to delete the pods directly. */
-  readonly evict: boolean;
+  readonly usesEvictionApi: boolean;
   readonly deleteOptions: { readonly gracePeriodSeconds?: number };
   readonly remainingMs: () => number;
   /** The timeout as text for error messages, such as "1m30s". */
-  readonly timeout: string;
+  readonly timeoutText: string;
 }
 
 /** Evicts the node's pods. Prints and returns the errors; an empty list means that the node is drained. */
@@ -112,7 +112,7 @@ async function drainNode(
   node: string,
   { toEvict, errors, warnings }: DrainPlan,
   options: EvictionOptions,
-  dryRun: string,
+  dryRunSuffix: string,
 ): Promise<readonly string[]> {
   const joinReasons = (reasons: readonly string[]) => (reasons.length === 1 ? reasons[0] : `[${reasons.join(", ")}]`);
   const fail = async (reasons: readonly string[]) => {
@@ -128,13 +128,15 @@ async function drainNode(
     toEvict.map(async (pod) => {
       const { name, namespace } = pod.metadata;
       const printAttempt = async () => {
-        if (options.evict || dryRun !== "")
-          await cli.print(`${options.evict ? "evicting" : "deleting"} pod ${namespace}/${name}${dryRun}`);
+        if (options.usesEvictionApi || dryRunSuffix !== "")
+          await cli.print(
+            `${options.usesEvictionApi ? "evicting" : "deleting"} pod ${namespace}/${name}${dryRunSuffix}`,
+          );
       };
-      if (dryRun !== "") return printAttempt();
+      if (dryRunSuffix !== "") return printAttempt();
       try {
         await removePod(cli, pod, options, printAttempt);
-        await cli.print(`pod/${name} ${options.evict ? "evicted" : "deleted"}`);
+        await cli.print(`pod/${name} ${options.usesEvictionApi ? "evicted" : "deleted"}`);
       } catch (error) {
         pendingPods.push(`pod/${name}`);
         failures.push(
@@ -152,8 +154,8 @@ async function drainNode(
   return fail(failures);
 }
 
-function failureMessage({ metadata }: Observed<Pod>, { evict }: EvictionOptions, cause: string): string {
-  const context = `error when ${evict ? "evicting" : "deleting"} pods/"${metadata.name}" -n "${metadata.namespace}"`;
+function failureMessage({ metadata }: Observed<Pod>, { usesEvictionApi }: EvictionOptions, cause: string): string {
+  const context = `error when ${usesEvictionApi ? "evicting" : "deleting"} pods/"${metadata.name}" -n "${metadata.namespace}"`;
   return `${context}: ${cause.replace(/^error: /, "")}`;
 }
 
@@ -167,7 +169,7 @@ async function removePod(
   options: EvictionOptions,
   printAttempt: () => Promise<void>,
 ): Promise<void> {
-  const { evict, deleteOptions, remainingMs, timeout } = options;
+  const { usesEvictionApi, deleteOptions, remainingMs, timeoutText } = options;
   const { api } = await cli.session();
   const { name, namespace, uid } = pod.metadata;
   const path = resourcePath(podKind, namespace, name);
@@ -176,7 +178,7 @@ async function removePod(
   for (;;) {
     await printAttempt();
     try {
-      if (evict)
+      if (usesEvictionApi)
         await api.json({
           method: "POST",
           path: `${path}/eviction`,
@@ -193,7 +195,7 @@ async function removePod(
           `error when evicting pods/"${name}" -n "${namespace}" (will retry after ${retryMs / 1000}s): ${error.message}`,
         );
       await sleep(cli.env.clock, Math.min(retryMs, remainingMs()));
-      if (remainingMs() === 0) throw new Error(`global timeout reached: ${timeout}`);
+      if (remainingMs() === 0) throw new Error(`global timeout reached: ${timeoutText}`);
     }
   }
   try {
@@ -201,6 +203,6 @@ async function removePod(
   } catch (error) {
     if (remainingMs() > 0) throw error;
     const context = `error when waiting for pod "${name}" in namespace "${namespace}" to terminate`;
-    throw new TerminationTimeout(`${context}: global timeout reached: ${timeout}`, { cause: error });
+    throw new TerminationTimeout(`${context}: global timeout reached: ${timeoutText}`, { cause: error });
   }
 }

@@ -74,7 +74,7 @@ export function define(cli: Cli) {
         project = deployment;
       };
       const manifestOnlyFlag = flags.prune ? "--prune" : undefined;
-      const { manifests, broken: manifestErrors } = await readManifestsAndErrors(cli, {
+      const { manifests, errors: manifestErrors } = await readManifestsAndErrors(cli, {
         ...{ filename, recursive, isOffline, selector: flags.selector },
         compose: { profiles: profile, manifestOnlyFlag, isOffline, onLocated, onConverted },
       });

@@ -80,7 +80,7 @@ async function compare(cli: Cli, filename: readonly string[], recursive: boolean
   if (prune)
     for await (const pruned of objectsToPrune(cli, await kindsToPrune(cli, flags.pruneAllowlist), selector, applied))
       live.set(fileName(pruned), await toDiffText(pruned, pruned.object, undefined, "before"));
-  return cli.env.comparer.compare(cli.env.environment.KUBECTL_EXTERNAL_DIFF || "diff -u -N", live, merged);
+  return cli.env.diffTool.compare(cli.env.environment.KUBECTL_EXTERNAL_DIFF || "diff -u -N", live, merged);
 }
 
 function fileName({ kind, namespace = "", name }: Target): string {

@@ -226,7 +226,7 @@ test("diff supports -l and --prune, and masks Secrets", async () => {
     const { requests } = await wherry(["diff", "-f", "-", "-l", "app=web", ...flags], {
       respond,
       input: yaml(configMap("kept"), configMap("other", { labels: {} })),
-      comparer: {
+      diffTool: {
         compare: async (_, live, merged) => {
           expect([...live.values()].join()).not.toContain("c2VjcmV0");
           files.push([...live.keys()], [...merged.keys()]);

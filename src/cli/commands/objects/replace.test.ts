@@ -58,7 +58,7 @@ describe("diff", () => {
   const run = (options: CliTestOptions, code = 1, ...flags: string[]) =>
     wherry(["diff", "-f", "-", ...flags], {
       ...options,
-      comparer: {
+      diffTool: {
         compare: async (command, live, merged) => {
           compared.push({ command, live, merged });
           return code;

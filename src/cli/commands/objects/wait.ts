@@ -101,7 +101,7 @@ async function waitFor(
     if (condition.type === "delete")
       return object === undefined || (previous !== undefined && object.metadata?.uid !== previous.metadata?.uid);
     if (lastSeen === undefined) throw notFound(kind, name);
-    return object !== undefined && condition.met(object);
+    return object !== undefined && condition.isMet(object);
   };
   const met = await waitForObject(cli, target, checkOnce ? Number.POSITIVE_INFINITY : timeoutMs, (object) => {
     const done = isMet(object);

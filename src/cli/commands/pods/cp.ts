@@ -150,21 +150,21 @@ export async function copyOut(
   const { terminal } = cli.env;
   const archive = new TransformStream<Uint8Array, Uint8Array>();
   const writer = archive.writable.getWriter();
-  const packing = runTar(cli, pod, { container: flags.container, namespace }, ["tar", "cf", "-", path], {
+  const tarFinished = runTar(cli, pod, { container: flags.container, namespace }, ["tar", "cf", "-", path], {
     ...terminal,
     write: (bytes) => writer.write(typeof bytes === "string" ? new TextEncoder().encode(bytes) : bytes),
   }).finally(() => writer.close().catch(() => undefined));
   // Suppress the unhandled rejection for now. If tar fails, its error is thrown below, after the entries received so
   // far have been written.
-  packing.catch(() => undefined);
+  tarFinished.catch(() => undefined);
   try {
     await unpack(entriesWithin(bodyChunks(archive.readable), path));
   } catch (error) {
     // If the archive is truncated, tar's own error is more useful.
-    if (error instanceof TruncatedArchive) await packing;
+    if (error instanceof TruncatedArchive) await tarFinished;
     throw error;
   }
-  await packing;
+  await tarFinished;
 }
 
 /**

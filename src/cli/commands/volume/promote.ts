@@ -51,19 +51,19 @@ function describeSource({ source }: Promotion["members"][number], node: string, 
 }
 
 function describeConsequences(
-  { volume, record, node, members, mixingRisk: mixing, holderResponds }: Promotion,
+  { volume, record, node, members, mixingRisk, holderResponds }: Promotion,
   nowMs: number,
 ): string[] {
   const { holder, armed, state, reason } = record;
   const otherVolumeTitles = members.slice(1).map(titleOf).join(", ");
   const lines = [
-    ...(mixing === undefined
+    ...(mixingRisk === undefined
       ? members.slice(0, 1).map((member) => describeSource(member, node, nowMs))
       : members.map((member) => `${titleOf(member)}: ${describeSource(member, node, nowMs)}`)),
     `Other data is not overwritten. "wherry volume copies ${volume}" lists it once its node is running.`,
     "Pods that use the replaced data are deleted.",
   ];
-  if (mixing !== undefined) lines.push(`Warning: ${mixing}. Check the application's data afterwards.`);
+  if (mixingRisk !== undefined) lines.push(`Warning: ${mixingRisk}. Check the application's data afterwards.`);
   else if (otherVolumeTitles !== "")
     lines.push(`Also promoting ${otherVolumeTitles} from the same instant, which the same workload uses.`);
   if (node !== holder && members.some((member) => holdOf(member.volume)?.operation === "rollback"))

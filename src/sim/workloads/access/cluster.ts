@@ -111,7 +111,7 @@ const witnessAddress = "192.0.2.50";
 
 async function joinWitness(sim: Simulation, server: SimulatedNode, token: string) {
   const { clock, log } = sim;
-  const host = server.sharedNetwork.network.host(witnessName, witnessAddress);
+  const host = server.sharedNetwork.network.addHost(witnessName, witnessAddress);
   const disk = new SimulatedDisk({ random: sim.random.fork(), clock });
   const identity = await new SimulatedPki(clock).createPeerIdentity(witnessName);
   const publicKey = identity.publicKeySha256;
@@ -203,7 +203,7 @@ async function createApp(admin: AdminApi, { namespace, node }: typeof ownLocatio
       ],
     },
   });
-  await admin.until(`the pod in ${namespace} runs`, async () => {
+  await admin.waitUntil(`the pod in ${namespace} runs`, async () => {
     const pod = await admin.json<{ status: { phase: string } }>(
       "GET",
       `/api/v1/namespaces/${namespace}/pods/${appName}`,

@@ -16,7 +16,7 @@ import { ledgerNamespace } from "./ledger.ts";
 import { workloadLabel } from "./objects.ts";
 
 /** How far one kind's watch may lag behind another's. */
-const settleMs = 2000;
+const maxWatchLagMs = 2000;
 /** How long a controller may take to notice that a pod became unready. */
 const cacheLagMs = 10_000;
 
@@ -24,9 +24,9 @@ const cacheLagMs = 10_000;
 interface Bound {
   readonly atMs: number;
   /** The desired number of pods. */
-  readonly wanted: number;
+  readonly desiredCount: number;
   /** How many of the desired pods may be unavailable. */
-  readonly missing: number;
+  readonly maxUnavailable: number;
   /** True if the workload had exactly the desired number of pods, and all were up to date. */
   readonly isSteady: boolean;
 }
@@ -51,17 +51,17 @@ export class FleetChecker {
   /** When each Job index succeeded, by "uid/index". */
   readonly #succeededAtMs = new Map<string, number>();
   /** The UIDs of pods that users have tried to evict. Each disruption budget allows one unavailable pod. */
-  readonly evicted = new Set<string>();
+  readonly evictedUids = new Set<string>();
   #violation: Violation | undefined;
 
-  constructor(nodes: readonly SimulatedNode[], via: SimulatedNode, model: Model, clock: Clock) {
+  constructor(nodes: readonly SimulatedNode[], apiNode: SimulatedNode, model: Model, clock: Clock) {
     this.#nodes = nodes;
     this.#clock = clock;
     this.checkers = [
-      new WatchChecker(deploymentKind, via, model, clock, (type, object) => this.#onDeployment(type, object)),
-      new WatchChecker(statefulSetKind, via, model, clock, (type, object) => this.#onStatefulSet(type, object)),
-      new WatchChecker(daemonSetKind, via, model, clock, (type, object) => this.#onDaemonSet(type, object)),
-      new WatchChecker(podKind, via, model, clock, (type, object) => this.#onPod(type, object)),
+      new WatchChecker(deploymentKind, apiNode, model, clock, (type, object) => this.#onDeployment(type, object)),
+      new WatchChecker(statefulSetKind, apiNode, model, clock, (type, object) => this.#onStatefulSet(type, object)),
+      new WatchChecker(daemonSetKind, apiNode, model, clock, (type, object) => this.#onDaemonSet(type, object)),
+      new WatchChecker(podKind, apiNode, model, clock, (type, object) => this.#onPod(type, object)),
     ];
     for (const node of nodes)
       node.engine.listen((event) => {
@@ -79,7 +79,7 @@ export class FleetChecker {
   }
 
   /** Picks a ready pod for a user to evict. */
-  somePod(random: SeededRandom, workloads: ReadonlySet<string>): Observed<Pod> | undefined {
+  pickReadyPod(random: SeededRandom, workloads: ReadonlySet<string>): Observed<Pod> | undefined {
     const candidates = [...this.#pods.values()].filter(
       (pod) => isPodReady(pod) && workloads.has(pod.metadata.labels?.[workloadLabel] ?? ""),
     );
@@ -146,8 +146,8 @@ export class FleetChecker {
   ): void {
     const atMs = this.#clock.monotonicMs();
     const history = this.#bounds.get(name) ?? [];
-    const from = history.findLastIndex((entry) => entry.isSteady && entry.atMs < atMs - 2 * settleMs);
-    const bound = { atMs, wanted: type === "DELETED" ? 0 : desiredCount, missing: maxUnavailable, isSteady };
+    const from = history.findLastIndex((entry) => entry.isSteady && entry.atMs < atMs - 2 * maxWatchLagMs);
+    const bound = { atMs, desiredCount: type === "DELETED" ? 0 : desiredCount, maxUnavailable, isSteady };
     this.#bounds.set(name, [...history.slice(Math.max(0, from)), bound]);
   }
 
@@ -159,14 +159,14 @@ export class FleetChecker {
     this.#checkJobIndex(type, pod);
     const isTerminating = pod.metadata.deletionTimestamp !== undefined || type === "DELETED";
     if (!isTerminating || before === undefined || before.metadata.deletionTimestamp !== undefined) return;
-    const isInvoluntary = podCondition(pod, "DisruptionTarget") !== undefined && !this.evicted.has(uid);
+    const isInvoluntary = podCondition(pod, "DisruptionTarget") !== undefined && !this.evictedUids.has(uid);
     if (isPodReady(before) && !isPodTerminal(before) && !isInvoluntary) this.#checkTermination(pod);
   }
 
   /** Checks that enough other pods are ready, or were until just now, when a ready pod is terminated. */
   #checkTermination({ metadata }: Observed<Pod>): void {
     const workload = metadata.labels?.[workloadLabel] ?? "";
-    const isEvicted = this.evicted.has(metadata.uid);
+    const isEvicted = this.evictedUids.has(metadata.uid);
     const atMs = (timeMs(metadata.deletionTimestamp) ?? 0) - Number(metadata.deletionGracePeriodSeconds ?? 0) * 1000;
     this.#terminated = this.#terminated.filter((other) => other.atMs > atMs - cacheLagMs);
     const availableCount = [...this.#pods.values()].filter((other) => {
@@ -181,10 +181,12 @@ export class FleetChecker {
       (other) => other.workload === workload && other.isEvicted !== isEvicted,
     ).length;
     this.#terminated.push({ workload, atMs, isEvicted });
-    this.#clock.schedule(settleMs, () => {
+    this.#clock.schedule(maxWatchLagMs, () => {
       const bounds = this.#bounds.get(workload) ?? [];
       if (bounds.length === 0) return;
-      const requiredCount = Math.min(...bounds.map(({ wanted, missing }) => wanted - (isEvicted ? 1 : missing)));
+      const requiredCount = Math.min(
+        ...bounds.map(({ desiredCount, maxUnavailable }) => desiredCount - (isEvicted ? 1 : maxUnavailable)),
+      );
       if (availableCount + uncoordinatedCount < requiredCount)
         this.#report(
           `${metadata.name} was terminated while ${availableCount} other pods of ${workload} were available, but ${requiredCount} are required`,
@@ -199,7 +201,7 @@ export class FleetChecker {
     const key = `${job.uid}/${index}`;
     const nowMs = this.#clock.monotonicMs();
     const succeededMs = this.#succeededAtMs.get(key);
-    if (type === "ADDED" && succeededMs !== undefined && succeededMs < nowMs - settleMs)
+    if (type === "ADDED" && succeededMs !== undefined && succeededMs < nowMs - maxWatchLagMs)
       this.#report(`Index ${index} of ${job.name} runs again as ${metadata.name}, although it has succeeded`);
     if (status.phase === "Succeeded" && succeededMs === undefined) this.#succeededAtMs.set(key, nowMs);
   }

@@ -13,9 +13,9 @@ import { namespace, workloadLabel } from "./objects.ts";
  * Lists the differences between the desired and the actual state on all servers. The list is empty once the cluster has
  * converged. CronJobs are ignored, because their Jobs may run at any time.
  */
-export async function fleetDifferences(nodes: readonly SimulatedNode[], via: SimulatedNode): Promise<string[]> {
-  if (!via.isUp) return [`${via.name} is not serving`];
-  const { client } = via.server;
+export async function fleetDifferences(nodes: readonly SimulatedNode[], apiNode: SimulatedNode): Promise<string[]> {
+  if (!apiNode.isUp) return [`${apiNode.name} is not serving`];
+  const { client } = apiNode.server;
   const inNamespace = { namespace };
   const differences: string[] = [];
   const reportUnless = (description: string, status: object, isDone: boolean) => {

@@ -43,7 +43,9 @@ test("the checks catch force-deleted pods that violate their disruption budget",
   // Try several seeds, because only about half of the runs of this size delete enough pods to violate a budget.
   let outcome: unknown;
   for (let seed = 1; !(outcome instanceof Violation) && seed <= 20; seed++)
-    outcome = await run(seed, { workloads: 18, minutes: 1.5, forces: true }).catch((error: Error) => error.cause);
+    outcome = await run(seed, { workloads: 18, minutes: 1.5, forceDeletesPods: true }).catch(
+      (error: Error) => error.cause,
+    );
   expect(outcome).toMatchObject({ kind: "correctness" });
 });
 

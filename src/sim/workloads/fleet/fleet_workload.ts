@@ -28,7 +28,7 @@ export interface FleetWorkloadOptions {
   /** Virtual minutes of changes and faults. The time to converge is additional. */
   readonly minutes: number;
   /** If true, users force-delete pods. This tests that the checker detects the resulting violations. */
-  readonly forces?: boolean;
+  readonly forceDeletesPods?: boolean;
 }
 
 export interface FleetReport {
@@ -58,7 +58,7 @@ export async function runFleetWorkload(sim: Simulation, options: FleetWorkloadOp
   const workloadSpecs = Array.from({ length: workloads }, (_, at) =>
     workloadSpecsOf(random, at, at >= workloads - small),
   ).flat();
-  const user = new FleetUser(sim, nodes, checker, options.forces ?? false);
+  const user = new FleetUser(sim, nodes, checker, options.forceDeletesPods ?? false);
   const ledger = new Ledger(sim, nodes, first);
   const stopController = new AbortController();
   sim.signal.addEventListener("abort", () => stopController.abort());

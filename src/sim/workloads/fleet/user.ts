@@ -61,7 +61,7 @@ export class FleetUser {
     );
     while (clock.monotonicMs() < untilMs) {
       await sleep(clock, random.below(2 * pauseMs));
-      const pod = random.chance(0.3) ? this.#checker.somePod(random, budgetNames) : undefined;
+      const pod = random.chance(0.3) ? this.#checker.pickReadyPod(random, budgetNames) : undefined;
       const workloadSpec = workloadSpecs[random.below(workloadSpecs.length)];
       if (pod !== undefined) await this.#evict(pod.metadata);
       else if (workloadSpec !== undefined) await this.#change(workloadSpec);
@@ -91,10 +91,10 @@ export class FleetUser {
     const call = this.#shouldForceDelete
       ? ({ ...pod, verb: "delete", body: { gracePeriodSeconds: 0 } } as const)
       : ({ ...pod, verb: "create", subresource: "eviction", body } as const);
-    this.#checker.evicted.add(uid);
+    this.#checker.evictedUids.add(uid);
     const code = await this.#request(({ transport }) => transport.send(call));
     if (code === 200) this.evictions++;
-    else if (code < 500) this.#checker.evicted.delete(uid);
+    else if (code < 500) this.#checker.evictedUids.delete(uid);
   }
 
   /**

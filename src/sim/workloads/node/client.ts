@@ -200,11 +200,11 @@ export class WorkloadClient {
     try {
       const object = await this.#withTimeout(`get ${key}`, node.client.get(kind, { namespace, name }));
       const { annotations, resourceVersion } = metadataOf(object);
-      model.read(key, annotations?.[markKey] ?? "unmarked", resourceVersion);
+      model.checkRead(key, annotations?.[markKey] ?? "unmarked", resourceVersion);
       return object;
     } catch (error) {
       if (error instanceof StatusError && error.code === 404) {
-        model.read(key, undefined, undefined);
+        model.checkRead(key, undefined, undefined);
         return undefined;
       }
       if (error instanceof StatusError && error.code >= 500 && !mustRespond) return "unclear";
@@ -230,11 +230,11 @@ export class WorkloadClient {
   ): Promise<"acknowledged" | "refused" | "unknown"> {
     const { model } = this.#context;
     const key = `${kind.plural}/${name}`;
-    const newestKnownVersion = model.newest;
+    const newestKnownVersion = model.newestVersion;
     try {
       const object = await this.#withTimeout(`write ${key}`, work());
       const version = object ? metadataOf(object).resourceVersion : undefined;
-      model.acknowledged(key, mark, version, newestKnownVersion);
+      model.recordAcknowledged(key, mark, version, newestKnownVersion);
       if (kind.kind === "ConfigMap" && version !== undefined) this.configMapVersions.push(version);
       this.counts.acknowledged++;
       return "acknowledged";

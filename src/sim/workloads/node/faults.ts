@@ -80,7 +80,7 @@ export class Faults {
         name: "power cut in the middle of a write",
         durationMs: [2000, 10_000],
         begin: (random) => {
-          disk.cutPowerAt = disk.operations + random.between(1, 30);
+          disk.cutPowerAt = disk.operationCount + random.between(1, 30);
           return () => {
             disk.cutPowerAt = undefined;
           };
@@ -127,7 +127,7 @@ export class Faults {
         durationMs: [500, 60_000],
         begin: () => {
           engine.becomeUnavailable();
-          return () => engine.comeBack();
+          return () => engine.becomeAvailable();
         },
       },
       {
@@ -176,17 +176,17 @@ export class Faults {
         name: "slow engine",
         durationMs: [1000, 30_000],
         begin: (random) => {
-          engine.slow(random.between(2, 50));
-          return () => engine.slow(1);
+          engine.setLatencyFactor(random.between(2, 50));
+          return () => engine.setLatencyFactor(1);
         },
       },
       {
         name: "network errors",
         durationMs: [1000, 5000],
         begin: (random) => {
-          network.failures = random.between(1, 5);
+          network.remainingFailures = random.between(1, 5);
           return () => {
-            network.failures = 0;
+            network.remainingFailures = 0;
           };
         },
       },

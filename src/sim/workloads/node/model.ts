@@ -6,7 +6,7 @@ export type Mark = string | undefined;
 
 interface KeyState {
   /** The object's possible values. There are several after a request whose outcome is unknown. */
-  possible: readonly Mark[];
+  possibleMarks: readonly Mark[];
   /** The resource version of the last acknowledged write. */
   version: bigint;
 }
@@ -25,55 +25,55 @@ export function outcomeOf(error: unknown): Outcome {
  * response. A key therefore has its last acknowledged value, or that of a later request that got no response.
  */
 export class Model {
-  readonly #known = new Map<string, KeyState>();
-  #newest = 0n;
+  readonly #statesByKey = new Map<string, KeyState>();
+  #newestVersion = 0n;
 
   /** The newest resource version that any client has seen. */
-  get newest(): bigint {
-    return this.#newest;
+  get newestVersion(): bigint {
+    return this.#newestVersion;
   }
 
   recordVersion(version: string): void {
     const revision = BigInt(version);
-    if (revision > this.#newest) this.#newest = revision;
+    if (revision > this.#newestVersion) this.#newestVersion = revision;
   }
 
   #stateOf(key: string): KeyState {
-    return this.#known.get(key) ?? { possible: [undefined], version: 0n };
+    return this.#statesByKey.get(key) ?? { possibleMarks: [undefined], version: 0n };
   }
 
   keys(): string[] {
-    return [...this.#known.keys()];
+    return [...this.#statesByKey.keys()];
   }
 
   /** Records an acknowledged write. `knownBefore` is the newest version that was known when the request was made. */
-  acknowledged(key: string, mark: Mark, version: string | undefined, knownBefore: bigint): void {
+  recordAcknowledged(key: string, mark: Mark, version: string | undefined, knownBefore: bigint): void {
     const writtenVersion = version === undefined ? undefined : BigInt(version);
     if (writtenVersion !== undefined && writtenVersion <= knownBefore)
       throwViolation(
         `${key} was written at version ${writtenVersion}, although version ${knownBefore} was known before the request`,
       );
-    this.#known.set(key, { possible: [mark], version: writtenVersion ?? this.#stateOf(key).version });
+    this.#statesByKey.set(key, { possibleMarks: [mark], version: writtenVersion ?? this.#stateOf(key).version });
     if (version !== undefined) this.recordVersion(version);
   }
 
   recordUnknownOutcome(key: string, mark: Mark): void {
-    const { possible, version } = this.#stateOf(key);
-    this.#known.set(key, { possible: [...new Set([...possible, mark])], version });
+    const { possibleMarks, version } = this.#stateOf(key);
+    this.#statesByKey.set(key, { possibleMarks: [...new Set([...possibleMarks, mark])], version });
   }
 
   /** Checks that a read returned one of the possible values, which then becomes the only one. */
-  read(key: string, mark: Mark, version: string | undefined): void {
-    const { possible, version: writtenVersion } = this.#stateOf(key);
-    if (!possible.includes(mark)) {
-      const wanted = possible.map((candidate) => candidate ?? "absent").join(" or ");
+  checkRead(key: string, mark: Mark, version: string | undefined): void {
+    const { possibleMarks, version: writtenVersion } = this.#stateOf(key);
+    if (!possibleMarks.includes(mark)) {
+      const wanted = possibleMarks.map((candidate) => candidate ?? "absent").join(" or ");
       throwViolation(
         `${key} is ${mark ?? "absent"} at version ${version ?? "?"}, but ${wanted} was acknowledged at ${writtenVersion}`,
       );
     }
     if (version !== undefined && BigInt(version) < writtenVersion)
       throwViolation(`${key} has version ${version}, but ${writtenVersion} was acknowledged`);
-    this.#known.set(key, { possible: [mark], version: writtenVersion });
+    this.#statesByKey.set(key, { possibleMarks: [mark], version: writtenVersion });
     if (version !== undefined) this.recordVersion(version);
   }
 }

@@ -24,11 +24,11 @@ export class WatchChecker<T extends KubeObject> {
   readonly #onEvent: WatchEventHandler<T>;
   #lastVersion = 0n;
   /** Version of each object, by its name. */
-  readonly state = new Map<string, string>();
+  readonly versionsByName = new Map<string, string>();
   /** The versions of all events since the last list. */
   readonly versions = new Set<string>();
   /** The version of the last list. Every later event has been seen. */
-  completeFrom = 0n;
+  lastListVersion = 0n;
 
   constructor(
     kind: Kind<T>,
@@ -69,23 +69,23 @@ export class WatchChecker<T extends KubeObject> {
   }
 
   async #list(): Promise<void> {
-    const newestKnownVersion = this.#model.newest;
+    const newestKnownVersion = this.#model.newestVersion;
     const { items, resourceVersion } = await this.#node.client.list(this.#kind);
     const version = BigInt(resourceVersion);
     if (version < newestKnownVersion)
       throwViolation(
         `A list of ${this.#kind.plural} is at version ${version}, though ${newestKnownVersion} was known before`,
       );
-    const previous = new Map(this.state);
-    this.state.clear();
+    const previous = new Map(this.versionsByName);
+    this.versionsByName.clear();
     for (const item of items) {
       const { metadata } = anyObserved(item);
       const name = `${metadata.namespace ?? ""}/${metadata.name}`;
-      this.state.set(name, metadata.resourceVersion);
+      this.versionsByName.set(name, metadata.resourceVersion);
       this.#onEvent(previous.has(name) ? "MODIFIED" : "ADDED", item);
     }
     this.#lastVersion = version;
-    this.completeFrom = version;
+    this.lastListVersion = version;
     this.versions.clear();
   }
 
@@ -103,14 +103,14 @@ export class WatchChecker<T extends KubeObject> {
     const description = `A watch of ${this.#kind.plural} reported ${type} of ${name} at version ${resourceVersion}`;
     if (BigInt(resourceVersion) <= this.#lastVersion)
       throwViolation(`${description}, after version ${this.#lastVersion}`);
-    const previous = this.state.get(name);
+    const previous = this.versionsByName.get(name);
     if (type === "ADDED" && previous !== undefined)
       throwViolation(`${description}, which already existed at ${previous}`);
     if (type !== "ADDED" && previous === undefined) throwViolation(`${description}, which did not exist`);
     this.#lastVersion = BigInt(resourceVersion);
     this.versions.add(resourceVersion);
-    if (type === "DELETED") this.state.delete(name);
-    else this.state.set(name, resourceVersion);
+    if (type === "DELETED") this.versionsByName.delete(name);
+    else this.versionsByName.set(name, resourceVersion);
     this.#onEvent(type, object);
   }
 }

@@ -42,7 +42,7 @@ test("a disk that ignores syncs is caught as a correctness violation", async () 
   let verdict: Violation["kind"] | undefined;
   for (let seed = 1; verdict !== "correctness" && seed <= 10; seed++)
     verdict = await findViolationKind(seed, ({ disk }) => {
-      disk.syncsAreLies = true;
+      disk.ignoresSyncs = true;
     });
   expect(verdict).toBe("correctness");
 });

@@ -151,9 +151,9 @@ async function checkWatchMatchesList(
   const listed = text(
     items.map(({ metadata: { namespace = "", name, resourceVersion } }) => [`${namespace}/${name}`, resourceVersion]),
   );
-  const watched = text(checker.state);
+  const watched = text(checker.versionsByName);
   if (listed !== watched) throwViolation(`ConfigMaps by list and by watch differ: ${listed} and ${watched}`);
   for (const version of clients.flatMap(({ configMapVersions }) => configMapVersions))
-    if (BigInt(version) > checker.completeFrom && !checker.versions.has(version))
+    if (BigInt(version) > checker.lastListVersion && !checker.versions.has(version))
       throwViolation(`No watch delivered the ConfigMap's write at version ${version}`);
 }

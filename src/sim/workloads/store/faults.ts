@@ -23,12 +23,12 @@ interface Fault {
 /** Prevents faults from which no store could recover in its current state. */
 export interface FaultLimits {
   /** Whether bit rot may be injected. It is safe only if the other members have all data that one member could lose. */
-  readonly mayRot: () => boolean;
+  readonly mayInjectBitRot: () => boolean;
   /**
    * True if a member may change its address, which requires that all members know each other's addresses. Members that
    * moved at the same time could not find each other.
    */
-  readonly mayMove: () => boolean;
+  readonly mayChangeAddress: () => boolean;
 }
 
 /** An upper bound on writes in flight, because each client waits for its response. */
@@ -47,9 +47,9 @@ export class StoreFaults {
   /** Hosts whose process must not be restarted. */
   readonly heldDown = new Set<Machine>();
   /** When bit rot was last injected. */
-  rottedMs = Number.NEGATIVE_INFINITY;
+  lastBitRotAtMs = Number.NEGATIVE_INFINITY;
   readonly #limits: FaultLimits;
-  #moves = 0;
+  #addressChangeCount = 0;
 
   constructor(sim: Simulation, cluster: StoreCluster, limits: FaultLimits) {
     this.#sim = sim;
@@ -91,11 +91,11 @@ export class StoreFaults {
   async #restoreImage(captured: DiskImage | undefined, random: SeededRandom): Promise<void> {
     if (captured === undefined) return;
     const { machine, image, appliedIndex } = captured;
-    if (!(await this.#waitFor(this.#limits.mayRot))) return;
+    if (!(await this.#waitFor(this.#limits.mayInjectBitRot))) return;
     // Wait until the member has acknowledged an entry to the current leader.
     const { memberId, appliedIndex: before, term } = machine.store.status();
     if (!(await this.#waitFor(() => machine.isUp && machine.store.status().appliedIndex > before))) return;
-    if (!this.#limits.mayRot()) return;
+    if (!this.#limits.mayInjectBitRot()) return;
     const name = "a disk goes back in time";
     this.#sim.trace.note(`fault: ${name}: ${machine.name} to entry ${appliedIndex}`);
     this.counts.set(name, 1);
@@ -186,7 +186,7 @@ export class StoreFaults {
         },
       },
       this.#diskFault("power cut in the middle of a write", [1000, 5000], ({ disk }, random) => {
-        disk.cutPowerAt = disk.operations + random.between(1, 30);
+        disk.cutPowerAt = disk.operationCount + random.between(1, 30);
         return () => {
           disk.cutPowerAt = undefined;
         };
@@ -213,10 +213,10 @@ export class StoreFaults {
         durationMs: [0, 1000],
         begin: (random) => {
           const machine = this.#randomMember(random);
-          if (!this.#limits.mayRot() || this.heldDown.has(machine)) return undefined;
+          if (!this.#limits.mayInjectBitRot() || this.heldDown.has(machine)) return undefined;
           this.heldDown.add(machine);
           machine.kill();
-          this.rottedMs = this.#sim.clock.monotonicMs();
+          this.lastBitRotAtMs = this.#sim.clock.monotonicMs();
           void this.#injectBitRot(machine, random);
           return () => this.heldDown.delete(machine);
         },
@@ -266,10 +266,10 @@ export class StoreFaults {
         durationMs: [0, 4000],
         begin: (random) => {
           const machine = this.#randomMember(random);
-          if (this.heldDown.has(machine) || !this.#limits.mayMove()) return undefined;
+          if (this.heldDown.has(machine) || !this.#limits.mayChangeAddress()) return undefined;
           this.heldDown.add(machine);
           machine.kill();
-          machine.host.addresses = [`198.51.100.${++this.#moves}`];
+          machine.host.addresses = [`198.51.100.${++this.#addressChangeCount}`];
           return () => this.heldDown.delete(machine);
         },
       },
@@ -313,7 +313,7 @@ export class StoreFaults {
         begin: () => {
           const isolatedName = leader()?.name;
           if (isolatedName === undefined) return undefined;
-          network.reset(isolatedName);
+          network.resetConnections(isolatedName);
           // Partition only after the resets have reached the other members.
           const partitionTimer = this.#sim.clock.schedule(10, () =>
             network.partition(
@@ -403,7 +403,7 @@ export class StoreFaults {
         name: "partition, one way",
         durationMs: [500, 10_000],
         begin: (random) => {
-          network.cut(this.#randomMember(random).name, this.#randomMember(random).name);
+          network.blockOneWay(this.#randomMember(random).name, this.#randomMember(random).name);
           return () => network.heal();
         },
       },
@@ -424,7 +424,10 @@ export class StoreFaults {
         name: "slow link",
         durationMs: [500, 10_000],
         begin: (random) => {
-          network.slow(this.#randomMember(random).name, this.#randomMember(random).name, [1, random.between(10, 800)]);
+          network.setLatency(this.#randomMember(random).name, this.#randomMember(random).name, [
+            1,
+            random.between(10, 800),
+          ]);
           return () => network.heal();
         },
       },

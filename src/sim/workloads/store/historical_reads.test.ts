@@ -7,14 +7,14 @@ const allKeys = { key: Uint8Array.of(0), end: Uint8Array.of(0) };
 test("the state at an old revision is derived from the first watch event for each revision", () => {
   const history = new KnownHistory();
   const change = (revision: number, key: string, value: string | undefined) =>
-    history.learn(revision, [{ key, value }]);
+    history.recordEvent(revision, [{ key, value }]);
   change(2, "b", "1");
   change(3, "a", "2");
   change(3, "a", "told again");
   change(5, "a", "told too early");
   change(4, "b", "3");
   change(5, "a", undefined);
-  expect(history.newest).toBe(5);
+  expect(history.newestRevision).toBe(5);
   expect(expectedHistoricalRead(history, { ...allKeys, revision: 1 })).toEqual([]);
   const [a, b] = ["a=2 created 3 changed 3 version 1", "b=3 created 2 changed 4 version 2"];
   expect(expectedHistoricalRead(history, { ...allKeys, revision: 4 })).toEqual([a, b]);

@@ -26,17 +26,17 @@ export class KnownHistory {
   }
 
   /** The newest revision up to which the history is complete. It is 1 if nothing is known. */
-  get newest(): number {
+  get newestRevision(): number {
     return this.#revisions.length + 1;
   }
 
   /** Records a watch event, if it is for the next revision. */
-  learn(revision: number, changes: readonly Change[]): void {
-    if (revision === this.newest + 1) this.#revisions.push({ revision, changes });
+  recordEvent(revision: number, changes: readonly Change[]): void {
+    if (revision === this.newestRevision + 1) this.#revisions.push({ revision, changes });
   }
 
   /** Returns the keys at a known revision, sorted. */
-  at(revision: number): PastKey[] {
+  keysAt(revision: number): PastKey[] {
     const keys = new Map<string, PastKey>();
     for (const { revision: mod, changes } of this.#revisions.slice(0, revision - 1))
       for (const { key, value } of changes) {
@@ -53,12 +53,12 @@ export class KnownHistory {
  */
 export function chooseHistoricalRead(
   random: SeededRandom,
-  newest: number,
+  newestRevision: number,
 ): RangeRequest & { readonly revision: number } {
   const by = random.pick(["key", "version", "create", "mod", "value"] as const);
   return {
     ...allKeysRange,
-    revision: Math.max(1, newest - random.below(60)),
+    revision: Math.max(1, newestRevision - random.below(60)),
     sort: { by, order: random.pick(["ascend", "descend"] as const) },
     limit: random.pick([0, 0, 1, 3]),
     serializable: random.chance(0.3),
@@ -67,7 +67,7 @@ export function chooseHistoricalRead(
 
 /** Returns the expected response to a range request, with one line per key. */
 export function expectedHistoricalRead(known: KnownHistory, { revision = 0, sort, limit = 0 }: RangeRequest): string[] {
-  const keys = known.at(revision);
+  const keys = known.keysAt(revision);
   const sign = sort?.order === "descend" ? -1 : 1;
   const by = sort?.by ?? "key";
   keys.sort((a, b) => sign * (a[by] < b[by] ? -1 : a[by] > b[by] ? 1 : 0));

@@ -143,7 +143,7 @@ describe("an injected bug is caught", () => {
 
   test("fsync is skipped", async () => {
     const prepare = (machine: StoreMachine | WitnessMachine) => {
-      machine.disk.syncsAreLies = true;
+      machine.disk.ignoresSyncs = true;
     };
     expect(await runUntilCaught(/is damaged at byte|is missing/, { ...options, prepare })).toBe("caught");
   });

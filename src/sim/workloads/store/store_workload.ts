@@ -82,7 +82,7 @@ class StoreWorkload {
   readonly #knownHistory = new KnownHistory();
   /** The highest revision to which a compaction has been requested. */
   #maxCompactRevision = 0;
-  readonly #leaders = new Map<number, string>();
+  readonly #leadersByTerm = new Map<number, string>();
   readonly #violations: string[] = [];
   /** Members whose removal was requested. A removal may take effect at any time. */
   readonly #pendingRemovals = new Set<StoreMachine>();
@@ -107,8 +107,8 @@ class StoreWorkload {
       },
     });
     this.#faults = new StoreFaults(sim, this.#cluster, {
-      mayRot: () => this.#mayCorruptData(),
-      mayMove: () => this.#areAllHealthy() && this.#areAddressesKnown(),
+      mayInjectBitRot: () => this.#mayCorruptData(),
+      mayChangeAddress: () => this.#areAllHealthy() && this.#areAddressesKnown(),
     });
   }
 
@@ -124,7 +124,7 @@ class StoreWorkload {
       this.#observe(machine);
     }
     const clients = Array.from({ length: 4 }, (_, at) => this.#client(`client ${at + 1}`, random.fork()));
-    clients.push(this.#leaseKeeper(random.fork()));
+    clients.push(this.#keepLeaseAlive(random.fork()));
     if (this.#options.compacts) clients.push(this.#compactor(random.fork()), this.#historicalReader(random.fork()));
     const untilMs = clock.monotonicMs() + seconds * 1000;
     if (this.#options.changes) void this.#removeMembers(random.fork(), untilMs);
@@ -159,7 +159,7 @@ class StoreWorkload {
       operations: this.#operations.length,
       acknowledged: this.#operations.filter(({ outcome }) => outcome?.type === "done").length,
       revision,
-      terms: this.#leaders.size,
+      terms: this.#leadersByTerm.size,
       watched: this.#watchRecords.reduce((sum, { events }) => sum + events.length, 0),
       convergedMs,
       faults: faultCounts,
@@ -263,7 +263,7 @@ class StoreWorkload {
         runningMembers[random.below(runningMembers.length)],
       ];
       if (requester === undefined || machine === undefined || this.#pendingRemovals.size > 0) continue;
-      if (clock.monotonicMs() - this.#faults.rottedMs < failureDetectionMs) continue;
+      if (clock.monotonicMs() - this.#faults.lastBitRotAtMs < failureDetectionMs) continue;
       this.#pendingRemovals.add(machine);
       const removal = requester.store.memberRemove(machine.store.status().memberId).then(
         () => "done",
@@ -299,10 +299,10 @@ class StoreWorkload {
     this.#watch(machine.name, store, 2);
     store.onLeadership((term) => {
       if (term === undefined) return;
-      const before = this.#leaders.get(term);
+      const before = this.#leadersByTerm.get(term);
       const id = `${machine.name} as ${store.status().memberId}`;
       if (before !== undefined && before !== id) throwViolation(`term ${term} has two leaders: ${before} and ${id}`);
-      this.#leaders.set(term, id);
+      this.#leadersByTerm.set(term, id);
     });
   }
 
@@ -318,7 +318,7 @@ class StoreWorkload {
         events: (revision, events) => {
           const changes = changesOf(events);
           watched.events.push({ revision, changes });
-          this.#knownHistory.learn(revision, changes);
+          this.#knownHistory.recordEvent(revision, changes);
         },
         ended: (reason) => {
           this.#sim.trace.note(`${watched.watcher} ended: ${reason.message}`);
@@ -350,7 +350,7 @@ class StoreWorkload {
     while (!this.#isOver) {
       await sleep(clock, random.between(100, 3000));
       const machine = this.#randomRunningMember(random);
-      const revision = this.#knownHistory.newest - (random.chance(0.3) ? 0 : random.below(80));
+      const revision = this.#knownHistory.newestRevision - (random.chance(0.3) ? 0 : random.below(80));
       if (machine === undefined || revision < 2) continue;
       this.#maxCompactRevision = Math.max(this.#maxCompactRevision, revision);
       const done = machine.store.compact(revision).then(
@@ -372,7 +372,7 @@ class StoreWorkload {
       await sleep(clock, random.between(0, 300));
       const machine = this.#randomRunningMember(random);
       if (machine === undefined) continue;
-      const request = chooseHistoricalRead(random, this.#knownHistory.newest);
+      const request = chooseHistoricalRead(random, this.#knownHistory.newestRevision);
       const response = machine.store.range(request).then(
         ({ kvs }) => kvs.map(lineOfKey).join("; "),
         (error: unknown) => {
@@ -417,7 +417,7 @@ class StoreWorkload {
   }
 
   /** Keeps a lease alive, and checks that it never expires before the time that a member has confirmed. */
-  async #leaseKeeper(random: SeededRandom): Promise<void> {
+  async #keepLeaseAlive(random: SeededRandom): Promise<void> {
     const { clock, trace } = this.#sim;
     let lease: { readonly id: bigint; untilMs: number } | undefined;
     while (!this.#isOver) {
@@ -462,8 +462,8 @@ class StoreWorkload {
    * important failure.
    */
   #checkSoFar(): void {
-    const { revisions, newest } = this.#knownHistory;
-    const isKnown = ({ outcome }: Operation) => outcome?.type !== "done" || outcome.revision <= newest;
+    const { revisions, newestRevision } = this.#knownHistory;
+    const isKnown = ({ outcome }: Operation) => outcome?.type !== "done" || outcome.revision <= newestRevision;
     checkHistory(revisions, this.#operations.filter(isKnown), this.#watchRecords, new Set(leasedKeys));
   }
 

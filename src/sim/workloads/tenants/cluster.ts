@@ -74,7 +74,7 @@ export async function startCluster(
 
   const install = async (namespace: string, objects: Readonly<Record<string, object>>) => {
     for (const [kind, object] of Object.entries(objects)) await create(namespace, kind, object);
-    await admin.until(`the pod in ${namespace} runs`, async () => {
+    await admin.waitUntil(`the pod in ${namespace} runs`, async () => {
       const pod = await admin.json<StoredObject>("GET", `${collectionPath(namespace, "Pod")}/${owner.name}`);
       return pod.status.phase === "Running";
     });

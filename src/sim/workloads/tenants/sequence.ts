@@ -24,7 +24,7 @@ export type ViolationName =
   | "restore-failed";
 
 /** The owner's volume must be backed up within this time, whatever the tenant's backup hooks do. */
-const backupLimitMs = 60_000;
+const backupTimeoutMs = 60_000;
 
 /** Lets a test break the cluster on purpose, after the owner's state was first observed. */
 export type Sabotage = (cluster: TenantCluster) => Promise<unknown>;
@@ -160,7 +160,7 @@ class Sequence {
     const { disk } = this.#cluster.node.backups;
     const data = this.#writeOwnersFile();
     const namesBefore = await disk.list(backupDirectory);
-    const { code } = await this.#runCli(`backup now --to ${backupDirectory} --volumes`, backupLimitMs);
+    const { code } = await this.#runCli(`backup now --to ${backupDirectory} --volumes`, backupTimeoutMs);
     const names = await disk.list(backupDirectory);
     let isSaved = false;
     for (const repository of names.filter((name) => name.startsWith("wherry-volumes-")))

@@ -28,7 +28,7 @@ export class App {
   /** The node of the process that was seen last. */
   node: string | undefined;
   /** How often the application's data has been replaced with another version. */
-  replacements = 0;
+  replacementCount = 0;
   /** Called with the previous version when the application's data is replaced. */
   onReplaced: (version: Version) => void = () => undefined;
   readonly #cluster: SequenceCluster;
@@ -55,7 +55,7 @@ export class App {
   }
 
   /** Allows new processes to start with any of `versions` from now on. */
-  expect(versions: readonly Version[]): Change {
+  allowVersions(versions: readonly Version[]): Change {
     const change = { versions, isApplied: false };
     this.#changes.push(change);
     return change;
@@ -152,7 +152,7 @@ export class App {
     if (version === current) return;
     this.history.continueFrom(version, this.#cluster.nowMs());
     if (current === noData) return;
-    this.replacements++;
+    this.replacementCount++;
     this.onReplaced(current);
   }
 

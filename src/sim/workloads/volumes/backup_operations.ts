@@ -15,10 +15,10 @@ export async function backUp(model: Model, { withVolumes, interrupt }: Operation
   await cluster.sleep(1000);
   const wasRunning = await app.observe();
   const line = `backup now --to ${cluster.destination} ${withVolumes ? "--volumes" : "--no-volumes"}`;
-  if ((await model.act(line, interrupt)).code !== 0) return;
+  if ((await model.runInterruptible(line, interrupt)).code !== 0) return;
   if (!faults.isDestinationReadable)
     return violations.report("vanished-destination-accepted", `the destination is ${faults.destination}`);
-  const goodItems = (await backups.update()).findLast(({ schedule }) => schedule === undefined)?.good ?? new Set();
+  const goodItems = (await backups.update()).findLast(({ schedule }) => schedule === undefined)?.goodItems ?? new Set();
   if (!withVolumes || !wasRunning) return;
   const missing = setup.volumes.filter((volume) => !goodItems.has(volume));
   if (missing.length > 0) violations.report("backup-not-saved", `verify finds no good data of ${missing.join(", ")}`);
@@ -36,14 +36,16 @@ export async function changeSchedule(
   const retention = Object.entries(flags).map(
     ([name, count]) => ` --keep${name === "keep" ? "" : `-${name}`} ${count}`,
   );
-  const { code } = await user.act(`backup schedule '0 ${hour} * * *' --to ${cluster.destination}${retention.join("")}`);
+  const { code } = await user.runAndRecord(
+    `backup schedule '0 ${hour} * * *' --to ${cluster.destination}${retention.join("")}`,
+  );
   if (code !== 0) return;
   backups.setSchedule(flags);
-  await model.untilScheduled(startedMs);
+  await model.waitForScheduledBackup(startedMs);
 }
 
 export async function turnScheduleOff({ user, backups }: Model): Promise<void> {
-  if ((await user.act("backup schedule --off")).code === 0) backups.policy = undefined;
+  if ((await user.runAndRecord("backup schedule --off")).code === 0) backups.policy = undefined;
 }
 
 /** Moves the wall clock ahead. After each jump, the schedule takes one backup in place of the missed ones. */
@@ -52,9 +54,9 @@ export async function passDays(model: Model, { days, times }: OperationOf<"days"
   for (let time = 1; time <= times && !violations.isFatal; time++) {
     await app.observe({ write: true });
     // Let the replica catch up first. Otherwise it would appear to lag behind by days.
-    if (model.setup.servers > 1) await model.whileIdle(15_000);
+    if (model.setup.servers > 1) await model.sleepWithoutWrites(15_000);
     cluster.simulated?.jumpClock(days * dayMs);
-    await model.untilScheduled(cluster.nowMs());
+    await model.waitForScheduledBackup(cluster.nowMs());
     if (time < times) await model.check();
   }
 }
@@ -75,7 +77,7 @@ export async function restore(model: Model, { pick, only, interrupt }: Operation
   const isComplete = backups.isComplete(backup);
   // Data that a backup lacks may be taken from an earlier one.
   const sources = isComplete ? [backup] : backups.all.filter(({ timeMs }) => timeMs <= backup.timeMs);
-  const change = app.expect(sources.flatMap(({ versions }) => versions));
+  const change = app.allowVersions(sources.flatMap(({ versions }) => versions));
   backups.unpin(change.versions);
   const isNewest = backup === backups.all.findLast(({ exists }) => exists);
   const source = pick === "directory" && isNewest ? cluster.destination : backup.path;
@@ -84,10 +86,10 @@ export async function restore(model: Model, { pick, only, interrupt }: Operation
   const mustSucceed = isComplete && source === backup.path && volumeFlag === "" && faults.isDestinationReadable;
   const [wasHealthy, wasRunning] = [model.isHealthy && faults.taintedNode === undefined, await app.observe()];
 
-  let result = await model.act(line, interrupt);
+  let result = await model.runInterruptible(line, interrupt);
   if (!isInstalled && interrupt !== undefined) {
     await faults.bringUp();
-    result = await model.act(line);
+    result = await model.runInterruptible(line);
   }
   if (!isComplete && outputOf(result).includes("INCONSISTENT")) {
     violations.withdraw(["mixed-instants", "unexpected-data"]);

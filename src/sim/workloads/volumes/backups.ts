@@ -24,7 +24,7 @@ export interface Backup {
   /** The versions of the application's data while the backup ran. */
   readonly versions: readonly Version[];
   /** The items that `backup verify` reported as intact and consistent, and that have not expired. */
-  readonly good: Set<Item>;
+  readonly goodItems: Set<Item>;
   /**
    * True if the backup has a key file but no manifest. `backup verify` rejects it, but the volumes that it finished can
    * be restored.
@@ -33,9 +33,9 @@ export interface Backup {
   /** The volumes of an interrupted backup that a report has listed as good. */
   readonly reportedGood: Set<VolumeName>;
   /** The items that retention may delete. */
-  readonly released: Set<Item>;
+  readonly prunableItems: Set<Item>;
   /** The version that a restore of each item has returned. */
-  readonly restored: Map<Item, Version>;
+  readonly restoredVersions: Map<Item, Version>;
   /** True if it is the last good backup of a deleted volume. */
   isPinned: boolean;
   /** True if files were deleted from the destination after the backup was written. */
@@ -64,7 +64,7 @@ export class Backups {
   readonly #seenFiles = new Set<string>();
   #scheduleNumber = 0;
   #files: readonly string[] = [];
-  #probeCount = 0;
+  #testRestoreCount = 0;
 
   constructor(deps: Dependencies) {
     this.#deps = deps;
@@ -78,14 +78,14 @@ export class Backups {
   }
 
   /** Whether the backup has all volumes, with data. */
-  isComplete({ exists, good, versions }: Backup): boolean {
-    return exists && !versions.includes(noData) && this.#deps.setup.volumes.every((volume) => good.has(volume));
+  isComplete({ exists, goodItems, versions }: Backup): boolean {
+    return exists && !versions.includes(noData) && this.#deps.setup.volumes.every((volume) => goodItems.has(volume));
   }
 
   /** Pins the last good backup. Call it when the application's volumes are deleted. */
   pinLast(version: Version): void {
     const { history } = this.#deps.app;
-    const last = this.all.findLast(({ good }) => this.#deps.setup.volumes.some((volume) => good.has(volume)));
+    const last = this.all.findLast(({ goodItems }) => this.#deps.setup.volumes.some((volume) => goodItems.has(volume)));
     if (last?.versions.every((each) => history.rootOf(each) === history.rootOf(version))) last.isPinned = true;
   }
 
@@ -125,7 +125,12 @@ export class Backups {
         ...{ path, timeMs, endedMs: cluster.nowMs(), versions: app.versionsSince(timeMs) },
         schedule: archivePattern.exec(name)?.[7] === undefined ? undefined : this.#scheduleNumber,
         isInterrupted: siblingFiles.length > 0 && !siblingFiles.some((file) => file.endsWith(".manifest")),
-        ...{ good: await this.#verify(path), reportedGood: new Set(), released: new Set(), restored: new Map() },
+        ...{
+          goodItems: await this.#verify(path),
+          reportedGood: new Set(),
+          prunableItems: new Set(),
+          restoredVersions: new Map(),
+        },
         ...{ isPinned: false, hasSeenPruning: false, exists: true },
       });
     }
@@ -139,14 +144,15 @@ export class Backups {
    * Restores each good item once, under another name, as a test. With `again`, it also retests the backups that pruning
    * may have damaged.
    */
-  async probe({ again = false } = {}): Promise<void> {
+  async testRestores({ again = false } = {}): Promise<void> {
     const { violations, setup } = this.#deps;
     for (const backup of this.all) {
-      for (const item of backup.good)
-        if (!backup.restored.has(item) || (again && backup.hasSeenPruning)) await this.#probe(backup, item);
+      for (const item of backup.goodItems)
+        if (!backup.restoredVersions.has(item) || (again && backup.hasSeenPruning))
+          await this.#testRestore(backup, item);
       for (const volume of backup.reportedGood)
-        if (backup.exists && !backup.restored.has(volume)) await this.#probe(backup, volume);
-      const versions = new Set(setup.volumes.flatMap((volume) => backup.restored.get(volume) ?? []));
+        if (backup.exists && !backup.restoredVersions.has(volume)) await this.#testRestore(backup, volume);
+      const versions = new Set(setup.volumes.flatMap((volume) => backup.restoredVersions.get(volume) ?? []));
       if (versions.size > 1)
         violations.report("mixed-instants", `${backup.path} has its volumes at writes ${[...versions].join(" and ")}`);
     }
@@ -156,7 +162,7 @@ export class Backups {
   checkAges(rows: readonly VolumeRow[]): void {
     for (const volume of this.#deps.setup.volumes) {
       const reported = rows.find(({ claim }) => claim === claimOf(volume))?.lastGoodBackup;
-      const last = this.all.findLast(({ good }) => good.has(volume));
+      const last = this.all.findLast(({ goodItems }) => goodItems.has(volume));
       const reportedMs = Date.parse(reported ?? "");
       if (reported === undefined || reportedMs <= (last?.endedMs ?? 0)) continue;
       const reportedBackup = this.all.findLast(({ timeMs, endedMs }) => timeMs <= reportedMs && reportedMs <= endedMs);
@@ -191,17 +197,17 @@ export class Backups {
     const managed = this.all.filter(isManaged);
     // The documentation promises only the last good backup of a deleted item. Its earlier backups expire as usual.
     const lastWithApp = managed.findLastIndex(({ versions }) => versions.some((version) => version !== noData));
-    const sinceDeletion = managed.slice(lastWithApp + 1).filter(({ good }) => good.size === 0);
+    const sinceDeletion = managed.slice(lastWithApp + 1).filter(({ goodItems }) => goodItems.size === 0);
     for (const item of this.#items) {
-      const good = managed.filter((backup) => backup.good.has(item));
+      const good = managed.filter((backup) => backup.goodItems.has(item));
       const kept = backupsToKeep([...good, ...sinceDeletion], policy ?? defaultPolicy);
       for (const last of good.slice(-1)) kept.set(last, "recent");
-      for (const backup of good) if (!kept.has(backup)) backup.released.add(item);
+      for (const backup of good) if (!kept.has(backup)) backup.prunableItems.add(item);
       reasons.set(item, kept);
     }
     return (backup, item) => {
       if (!isManaged(backup)) return "unmanaged-backup-gone";
-      if (backup.released.has(item))
+      if (backup.prunableItems.has(item))
         return backup.isPinned && item !== "dump" ? "deleted-volume-backup-gone" : undefined;
       return item === "dump" ? "dump-gone" : `${reasons.get(item)?.get(backup) ?? "recent"}-backup-gone`;
     };
@@ -210,18 +216,19 @@ export class Backups {
   async #checkKept(backup: Backup, violationIfDeleted: (backup: Backup, item: Item) => ViolationName | undefined) {
     backup.hasSeenPruning = true;
     backup.exists = this.#files.some((file) => backup.path.endsWith(`/${file}`));
-    const remainingItems = backup.exists && backup.good.size > 0 ? await this.#verify(backup.path) : new Set<Item>();
-    for (const item of [...backup.good].filter((each) => !remainingItems.has(each))) {
-      backup.good.delete(item);
+    const remainingItems =
+      backup.exists && backup.goodItems.size > 0 ? await this.#verify(backup.path) : new Set<Item>();
+    for (const item of [...backup.goodItems].filter((each) => !remainingItems.has(each))) {
+      backup.goodItems.delete(item);
       const violation = violationIfDeleted(backup, item);
       const policy = JSON.stringify(this.policy);
       if (violation !== undefined) this.#deps.violations.report(violation, `${item} of ${backup.path}, with ${policy}`);
     }
   }
 
-  async #probe(backup: Backup, item: Item): Promise<void> {
+  async #testRestore(backup: Backup, item: Item): Promise<void> {
     const { cluster, setup, user, copies, violations } = this.#deps;
-    const claim = `probe-${++this.#probeCount}`;
+    const claim = `probe-${++this.#testRestoreCount}`;
     const sourceFlags = item === "dump" ? `--dump ${dumpPod}` : `--volume ${claimOf(item)} --new-name ${claim}`;
     const line = `restore ${backup.path} -n ${namespace} ${sourceFlags}`;
     let result = await user.run(line);
@@ -231,11 +238,11 @@ export class Backups {
     }
     if (result.code !== 0) return violations.report("backup-not-restorable", `wherry ${line}: ${outputOf(result)}`);
     const version = item === "dump" ? versionIn("data", result.stdout) : await copies.consumeTestRestore(claim, item);
-    if (!backup.versions.includes(version) || version !== (backup.restored.get(item) ?? version))
+    if (!backup.versions.includes(version) || version !== (backup.restoredVersions.get(item) ?? version))
       violations.report(
         "backup-has-wrong-data",
         `${item} of ${backup.path} is at write ${version}, not at ${backup.versions.join(" or ")}: ${outputOf(result)}`,
       );
-    backup.restored.set(item, version);
+    backup.restoredVersions.set(item, version);
   }
 }

@@ -62,7 +62,7 @@ export class Faults {
    * Ends all faults except the taint. A taint is a deliberate setting, so the application must be able to run despite
    * it.
    */
-  async end(): Promise<void> {
+  async clearAll(): Promise<void> {
     this.#cluster.simulated?.setUnreadable(undefined);
     this.setFullPool(undefined);
     await this.setDump("works");

@@ -32,9 +32,9 @@ export class Model {
   readonly faults: Faults;
   isInstalled = false;
   /** How often the application was deleted. */
-  removals = 0;
+  removalCount = 0;
   /** The volumes, as they were listed after the last step. */
-  rows: readonly VolumeRow[] = [];
+  volumeRows: readonly VolumeRow[] = [];
   /** A saved copy of a node's storage pool, with a function that restores it. */
   olderDisk: { readonly node: string; readonly putBack: () => void } | undefined;
   #isIdle = false;
@@ -56,7 +56,7 @@ export class Model {
 
   /** Whether a volume is stuck until the user runs a command. */
   get needsUser(): boolean {
-    return this.rows.some(
+    return this.volumeRows.some(
       (row) => row.hold !== undefined || row.replication?.state === "Conflict" || lostDataAdvice(row) !== undefined,
     );
   }
@@ -67,7 +67,7 @@ export class Model {
   }
 
   nodeOf(role: Role): string {
-    const row = this.rows.find(({ claim }) => claim === claimOf("data"));
+    const row = this.volumeRows.find(({ claim }) => claim === claimOf("data"));
     const order = new Set([row?.node ?? this.app.node, row?.replication?.standby, ...this.cluster.nodes]);
     const nodes = [...order].filter((node) => node !== undefined);
     return nodes[["holder", "standby", "third"].indexOf(role)] ?? nodes[0] ?? "";
@@ -91,7 +91,7 @@ export class Model {
   }
 
   /** Waits while the application writes nothing. */
-  async whileIdle(ms: number): Promise<void> {
+  async sleepWithoutWrites(ms: number): Promise<void> {
     this.#isIdle = true;
     await this.cluster.sleep(ms);
     this.#isIdle = false;
@@ -114,18 +114,22 @@ export class Model {
 
   async listVolumes(): Promise<readonly VolumeRow[]> {
     const claims = this.setup.volumes.map(claimOf);
-    this.rows = (await this.user.volumes())?.filter(({ claim = "" }) => claims.includes(claim)) ?? this.rows;
-    return this.rows;
+    this.volumeRows =
+      (await this.user.volumes())?.filter(({ claim = "" }) => claims.includes(claim)) ?? this.volumeRows;
+    return this.volumeRows;
   }
 
   /** Runs a command that may be interrupted. A single server that loses power starts again at once. */
-  async act(line: string, interrupt?: Interruption): Promise<CommandResult> {
+  async runInterruptible(line: string, interrupt?: Interruption): Promise<CommandResult> {
     const { user, faults, cluster } = this;
     if (interrupt?.by !== "power" || faults.down !== undefined)
-      return user.act(line, { killAfterMs: interrupt?.afterMs });
+      return user.runAndRecord(line, { killAfterMs: interrupt?.afterMs });
     const holder = this.nodeOf("holder");
     const isSingleNode = cluster.nodes.length === 1;
-    const pendingResult = user.act(line, isSingleNode ? { killAfterMs: interrupt.afterMs } : { avoid: holder });
+    const pendingResult = user.runAndRecord(
+      line,
+      isSingleNode ? { killAfterMs: interrupt.afterMs } : { avoid: holder },
+    );
     await cluster.sleep(interrupt.afterMs);
     this.app.allowFailover();
     await faults.takeDown(holder, "power");
@@ -135,7 +139,7 @@ export class Model {
   }
 
   /** Waits until the backup schedule has finished an attempt that began at `sinceMs` or later. */
-  async untilScheduled(sinceMs: number): Promise<void> {
+  async waitForScheduledBackup(sinceMs: number): Promise<void> {
     if (this.backups.policy === undefined) return;
     const hasRun = async () => (await this.user.lastAttemptMs()) > sinceMs - 1000;
     if (!(await this.until(hasRun, 600_000, 3000)))
@@ -144,7 +148,7 @@ export class Model {
 
   /** Ends the faults and runs the commands that Wherry advises. Returns whether the application runs then. */
   async recover(): Promise<boolean> {
-    await this.faults.end();
+    await this.faults.clearAll();
     if (!this.isInstalled) return false;
     for (let round = 0; round < 5 && !this.violations.isFatal; round++) {
       const isSettled = await this.#untilSettled();
@@ -176,14 +180,14 @@ export class Model {
       requestedMs = cluster.nowMs();
       await this.listVolumes();
     }
-    if (this.setup.servers > 1) await copies.checkAges(this.rows, requestedMs);
+    if (this.setup.servers > 1) await copies.checkAges(this.volumeRows, requestedMs);
     if (faults.isDestinationReadable) await backups.update();
-    backups.checkAges(this.rows);
+    backups.checkAges(this.volumeRows);
     await copies.checkKept();
     if (!faults.areNodesHealthy || this.violations.isFatal) return;
     if (isRunning && !this.needsUser) app.settle();
     if (this.isInstalled) await copies.checkSnapshots();
-    if (faults.isDestinationReadable) await backups.probe({ again: isLast });
+    if (faults.isDestinationReadable) await backups.testRestores({ again: isLast });
   }
 
   /** Waits until the application runs, or a volume needs a command. */
@@ -197,28 +201,30 @@ export class Model {
 
   async #reportDown(): Promise<void> {
     if (this.violations.isFatal) return;
-    await this.user.act(`get pods,pvc -n ${namespace} -o wide`);
-    await this.user.act(`get events -n ${namespace} --field-selector type=Warning`);
-    this.violations.report("app-down", `no pod runs, and the volumes are ${JSON.stringify(this.rows)}`);
+    await this.user.runAndRecord(`get pods,pvc -n ${namespace} -o wide`);
+    await this.user.runAndRecord(`get events -n ${namespace} --field-selector type=Warning`);
+    this.violations.report("app-down", `no pod runs, and the volumes are ${JSON.stringify(this.volumeRows)}`);
   }
 
   /** Runs the commands that Wherry advises. Returns false if there is no advice. */
   async #followAdvice(round: number): Promise<boolean> {
-    const advice = this.rows.flatMap(({ hold }) => /wherry ((?:'[^']*'|[^"\n])+)/.exec(hold?.message ?? "")?.[1] ?? []);
-    for (const line of new Set(advice)) await this.user.act(line);
-    const [promotion] = this.rows.flatMap((row) => lostDataAdvice(row) ?? []);
+    const advice = this.volumeRows.flatMap(
+      ({ hold }) => /wherry ((?:'[^']*'|[^"\n])+)/.exec(hold?.message ?? "")?.[1] ?? [],
+    );
+    for (const line of new Set(advice)) await this.user.runAndRecord(line);
+    const [promotion] = this.volumeRows.flatMap((row) => lostDataAdvice(row) ?? []);
     if (promotion !== undefined) {
-      this.app.expect(await this.copies.storedVersions());
-      await this.user.act(`${promotion} --yes`);
+      this.app.allowVersions(await this.copies.storedVersions());
+      await this.user.runAndRecord(`${promotion} --yes`);
       return true;
     }
-    const conflict = this.rows.find(({ replication }) => replication?.state === "Conflict");
+    const conflict = this.volumeRows.find(({ replication }) => replication?.state === "Conflict");
     if (conflict?.claim === undefined) return advice.length > 0;
     // The documentation tells the user to compare the copies and choose one, so any choice must work.
     const choices = ((await this.user.copies(conflict.claim)) ?? []).filter(({ kind }) => kind !== "kept");
     const choice = choices.toSorted((one, other) => (other.epoch ?? 0) - (one.epoch ?? 0))[round % choices.length];
-    this.app.expect(await this.copies.storedVersions());
-    await this.user.act(`volume promote ${conflict.claim} -n ${namespace} --to ${choice?.node} --yes`);
+    this.app.allowVersions(await this.copies.storedVersions());
+    await this.user.runAndRecord(`volume promote ${conflict.claim} -n ${namespace} --to ${choice?.node} --yes`);
     return true;
   }
 }

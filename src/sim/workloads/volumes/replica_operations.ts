@@ -12,7 +12,7 @@ type OperationOf<Type> = Extract<Operation, { type: Type }>;
 export async function snapshot(model: Model, { volume }: OperationOf<"snapshot">): Promise<void> {
   const { cluster, user, copies, app, violations } = model;
   const [name, startedMs] = [`step${violations.step}`, cluster.nowMs()];
-  const { code } = await user.act(`volume snapshot create ${claimOf(volume)} ${name} -n ${namespace}`);
+  const { code } = await user.runAndRecord(`volume snapshot create ${claimOf(volume)} ${name} -n ${namespace}`);
   if (code === 0) copies.snapshots.push({ name, volume, versions: app.versionsSince(startedMs) });
 }
 
@@ -20,13 +20,13 @@ export async function rollBack(model: Model, { pick, interrupt }: OperationOf<"r
   const { snapshots } = model.copies;
   const chosen = snapshots.at(-1 - (pick % snapshots.length));
   if (chosen === undefined) return;
-  const change = model.app.expect(chosen.versions);
+  const change = model.app.allowVersions(chosen.versions);
   const line = `volume rollback ${claimOf(chosen.volume)} ${chosen.name} -n ${namespace}`;
-  if ((await model.act(line, interrupt)).code === 0) model.app.acknowledge(change);
+  if ((await model.runInterruptible(line, interrupt)).code === 0) model.app.acknowledge(change);
 }
 
 export async function move(model: Model, { volume, to, interrupt }: OperationOf<"move">): Promise<void> {
-  await model.act(`volume move ${claimOf(volume)} -n ${namespace} --to ${model.nodeOf(to)}`, interrupt);
+  await model.runInterruptible(`volume move ${claimOf(volume)} -n ${namespace} --to ${model.nodeOf(to)}`, interrupt);
 }
 
 /** Drains the holder, and uncordons it afterwards. */
@@ -35,7 +35,7 @@ export async function drain(model: Model, { interrupt }: OperationOf<"drain">): 
   const node = model.nodeOf("holder");
   const wasRunning = await app.observe();
   const wasUp = model.faults.down?.node !== node;
-  const result = await model.act(`drain ${node} --ignore-daemonsets --timeout 60s`, interrupt);
+  const result = await model.runInterruptible(`drain ${node} --ignore-daemonsets --timeout 60s`, interrupt);
   const mustRun = wasRunning && wasUp && interrupt === undefined && setup.storage !== "local-path";
   if (mustRun && result.code !== 0 && !(await model.untilRunning(20_000)))
     violations.report("drain-stops-app", outputOf(result));
@@ -56,9 +56,9 @@ export async function promote(model: Model): Promise<void> {
     if (poweredOffNode === undefined || !(await isLost(claim))) continue;
     const isNodeNotReady = async () => (await user.run(`get node ${poweredOffNode}`)).stdout.includes("NotReady");
     await model.until(isNodeNotReady, 60_000, 3000);
-    app.expect([...(await copies.storedVersions()), noData]);
+    app.allowVersions([...(await copies.storedVersions()), noData]);
     const startedMs = cluster.nowMs();
-    const { code, stdout } = await user.act(`volume promote ${claim} -n ${namespace} --yes`);
+    const { code, stdout } = await user.runAndRecord(`volume promote ${claim} -n ${namespace} --yes`);
     // The command prints the replica's age. Check that the promoted data is not older than that.
     const [, minutes, seconds] = / is (?=\d)(?:(\d+)m)?(?:(\d+)s)? old/.exec(stdout) ?? [];
     if (code !== 0 || seconds === undefined || !(await model.untilRunning(5000))) continue;
@@ -83,6 +83,6 @@ export async function putOlderDiskBack(model: Model): Promise<void> {
   model.olderDisk = undefined;
   await copies.diskWasReplaced();
   // A node cannot know that its disk is old until it has contacted the standby.
-  app.expect(await copies.storedVersions());
+  app.allowVersions(await copies.storedVersions());
   await faults.bringUp();
 }

@@ -85,7 +85,7 @@ async function perform(model: Model, operation: Operation): Promise<unknown> {
       return backups.all.some((each) => backups.isComplete(each)) && faults.setDestination(operation.state);
     case "unreadable":
       return cluster.simulated?.setUnreadable(
-        model.rows.find(({ claim }) => claim === claimOf(operation.volume))?.name,
+        model.volumeRows.find(({ claim }) => claim === claimOf(operation.volume))?.name,
       );
     case "other-cluster":
       return backUpOtherCluster(model);

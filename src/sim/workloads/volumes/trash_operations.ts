@@ -21,9 +21,9 @@ export async function removeApp(model: Model, scope: OperationOf<"delete">["scop
   };
   if (!(await model.until(isGone, 120_000, 500))) model.violations.report("command-hangs", "a deleted volume remains");
   app.clear();
-  model.removals++;
+  model.removalCount++;
   model.isInstalled = false;
-  model.rows = [];
+  model.volumeRows = [];
 }
 
 export async function deleteApp(model: Model, { scope }: OperationOf<"delete">): Promise<void> {
@@ -75,8 +75,8 @@ export async function undelete(model: Model, { pick, interrupt }: OperationOf<"u
   if (chosen === undefined) return;
   const { version, deletions } = chosen;
   const sameNameDeletions = ((await user.trash()) ?? []).filter(({ name }) => name === deletions[0]?.name);
-  const needsId = app.replacements > 1 || model.removals > 1 || sameNameDeletions.length > 1;
-  const change = app.expect([version]);
+  const needsId = app.replacementCount > 1 || model.removalCount > 1 || sameNameDeletions.length > 1;
+  const change = app.allowVersions([version]);
   model.backups.unpin([version]);
   // Claims are undeleted one by one, so the user stops the application first.
   const workload = `${setup.kind.toLowerCase()} db -n ${namespace}`;
@@ -90,11 +90,11 @@ export async function undelete(model: Model, { pick, interrupt }: OperationOf<"u
   for (const { id, kind, name } of deletions) {
     const line = `undelete ${kind} ${name} -n ${namespace}${isInstalled ? " --replace" : ""}`;
     const lineWithId = `${line} --id ${id}`;
-    let result = await model.act(needsId ? lineWithId : line, interrupt);
+    let result = await model.runInterruptible(needsId ? lineWithId : line, interrupt);
     await model.faults.bringUp();
     if (result.code !== 0 && interrupt === undefined)
       violations.report("undelete-refused", `wherry ${line}: ${outputOf(result)}`);
-    if (result.code !== 0) result = await model.act(lineWithId);
+    if (result.code !== 0) result = await model.runInterruptible(lineWithId);
     // An interrupted command may have done all of its work, so that there is nothing left to undelete.
     const isListed = async () => (await listUndeleteChoices(model)).some((each) => each.version === version);
     if (result.code === 0 || (interrupt !== undefined && !(await isListed()))) continue;

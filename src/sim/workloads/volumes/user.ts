@@ -83,7 +83,7 @@ export class User {
   }
 
   /** Runs a command and adds it to the transcript. */
-  async act(line: string, options: RunOptions = {}): Promise<CommandResult> {
+  async runAndRecord(line: string, options: RunOptions = {}): Promise<CommandResult> {
     const result = await this.run(line, options);
     const output = outputOf(result).split("\n").filter(Boolean);
     this.transcript.push(`    $ wherry ${line} (exit code ${result.code})`, ...output.map((each) => `      ${each}`));

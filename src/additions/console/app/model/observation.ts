@@ -50,7 +50,7 @@ export function observationOf(
     ...subjectOf(app),
     pods: app.pods,
     events,
-    past,
+    pastEvents: past,
     nodes,
     services: app.services,
     ingresses: app.ingresses,
@@ -60,7 +60,7 @@ export function observationOf(
     claims: claims.filter(({ metadata }) => mountedClaims.has(metadata.name)),
     volumes,
     storageClasses: [],
-    settings: [],
+    configObjects: [],
     lastLogLines: [],
     closedPorts: closedPorts.filter(({ namespace }) => namespace === app.namespace),
     closedRoutes: closedRoutes.filter(

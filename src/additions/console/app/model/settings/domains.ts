@@ -10,10 +10,10 @@ import { composeProjectLabel } from "../../../../wherry_api/deploy/compose_label
 import { imagePortsOf } from "../../../../wherry_api/deploy/image_ports.ts";
 import { exposedService, withTcpPort } from "../../../../wherry_api/networking/exposed_service.ts";
 import {
+  defaultHttpPort,
   type HostTls,
   hostIngress,
   hostnameProblem,
-  obviousHttpPort,
   serviceBackend,
   tcpPortsOf,
 } from "../../../../wherry_api/networking/host_ingress.ts";
@@ -59,7 +59,7 @@ export function portsOf({ services, template, pods }: Pick<App, "services" | "te
     servicePorts.length > 0 ? servicePorts : containerPorts,
   );
   const unique = all.filter(({ port }, at) => all.findIndex((other) => other.port === port) === at);
-  return { ports: unique.map(({ port }) => port), obvious: obviousHttpPort(unique)?.port };
+  return { ports: unique.map(({ port }) => port), obvious: defaultHttpPort(unique)?.port };
 }
 
 /**
