@@ -1,6 +1,7 @@
 /**
  * Pure functions that decide which alerts to send to which target (such as a webhook), and when. An alert's `told`
- * field records when each target was last notified, and `gravity` is its severity. DESIGN.md lists the guarantees.
+ * field records when each target was last notified, `goneMs` is the time when the problem was resolved, and `gravity`
+ * is its severity. DESIGN.md lists the guarantees.
  */
 import { type Finding, type Severity, severities } from "../diagnosis/finding.ts";
 import type { AlertSettings } from "./settings.ts";

@@ -69,7 +69,7 @@ export async function saveSettings(disk: Disk, { environmentFile }: ServiceKind,
 
 /**
  * Takes a removed node's settings out of the environment file, so that the host's next node does not inherit its role.
- * Secrets are deleted, and other settings become comments. The settings named in `keep` stay in force.
+ * Secrets are deleted, and other settings become comments. The settings named in `keptSettings` stay in force.
  */
 export async function retireSettings(
   disk: Disk,

@@ -252,7 +252,9 @@ class Step {
     return this.#withNodeState(node, "done");
   }
 
-  /** Retries `action` until it succeeds. After `limitMs`, throws TimedOut with a message that starts with `failure`. */
+  /**
+   * Retries `action` until it succeeds. After `timeoutMs`, throws TimedOut with a message that starts with `failure`.
+   */
   async #retryUntil<T>(failure: string, timeoutMs: number, action: () => Promise<T>): Promise<T> {
     const { clock } = this.#cluster;
     const deadlineMs = clock.monotonicMs() + timeoutMs;

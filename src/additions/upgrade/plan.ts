@@ -125,7 +125,8 @@ export async function planRollback(cluster: UpgradeCluster, lastUpgrade: Upgrade
 function versionBeforeUpgrade(lastUpgrade: Upgrade, name: string, status: NodeStatus | undefined): string | null {
   const node = lastUpgrade.nodes.find((entry) => entry.name === name);
   if (node === undefined) return null;
-  // Earlier releases do not record `originalVersion`. In that case, use the previous version that the node reports.
+  // Earlier releases do not record the original version (`origin`). In that case, use the previous version that the
+  // node reports.
   if (node.state === "unchanged") return node.origin === undefined ? (status?.previous ?? null) : node.origin;
   // An upgrade without an archive is a rollback.
   if (lastUpgrade.archive === undefined) return node.state === "done" ? null : node.to;

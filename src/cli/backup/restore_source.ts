@@ -106,8 +106,8 @@ class Archives implements ArchiveReader {
   }
 
   /**
-   * Throws if one of the `locked` backups, which the user's key cannot decrypt, belongs to the same cluster as the
-   * `chosen` backup. It does if the chosen backup's restic password opens its manifest.
+   * Throws if an archive that the user's key cannot decrypt belongs to the same cluster as the `chosen` archive. An
+   * archive belongs to that cluster if the chosen archive's restic password decrypts that archive's manifest.
    */
   async rejectUndecryptableFromSameCluster(undecryptableArchives: readonly string[], chosen: string): Promise<void> {
     if (undecryptableArchives.length === 0) return;

@@ -16,7 +16,7 @@ export function sumOf(quantities: readonly Quantity[]): Quantity {
   return quantities.reduce((sum, quantity) => addQuantities(sum, quantity), parseQuantity("0"));
 }
 
-/** `part` as a percentage of `whole`, rounded down. Returns 0 if `whole` is zero. */
+/** `part` as a percentage of `capacity`, rounded down. Returns 0 if `capacity` is zero. */
 export function percentOf(part: Quantity, capacity: Quantity): number {
   const total = milliValue(capacity);
   return total > 0 ? Math.trunc((milliValue(part) / total) * 100) : 0;

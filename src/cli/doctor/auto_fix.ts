@@ -3,7 +3,9 @@ import { readLines } from "../../client/rest/watch.ts";
 import type { Cli } from "../cli.ts";
 import { UsageError } from "../errors.ts";
 
-/** Runs the automatic fixes, and prompts before each fix unless `yes` is set. Returns the findings that remain. */
+/**
+ * Runs the automatic fixes, and prompts before each fix unless `skipsPrompts` is set. Returns the findings that remain.
+ */
 export async function applyFixes(
   cli: Cli,
   findings: readonly Finding[],

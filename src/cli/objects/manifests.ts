@@ -152,7 +152,10 @@ function isCompose({ apiVersion, kind, services, include }: AnyObject): boolean 
   return apiVersion === undefined && kind === undefined && (isRecord(services) || include !== undefined);
 }
 
-/** Whether discovery is needed: the kind is not built in, and custom resources have not been discovered yet. */
+/**
+ * Whether discovery is needed: the kind is not built in, and custom resources have not been discovered yet (the
+ * registry is still at generation 1).
+ */
 function needsDiscovery({ kinds }: Cli, { apiVersion = "", kind = "" }: AnyObject): boolean {
   return kinds.generation === 1 && apiVersion !== "" && kind !== "" && kinds.byKind(apiVersion, kind) === undefined;
 }

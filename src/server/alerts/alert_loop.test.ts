@@ -225,7 +225,6 @@ test("a test message is sent once and reported, even if its target is slow", () 
       metadata: { annotations: { [testAlertAnnotation]: "1" } },
     });
     await harness.advance(0.5);
-    // `trial` holds the results of the test message.
     const { testResult } = readReport((await client.get(configMapKind, alertsObject)).data);
     expect(testResult?.results).toEqual([{ to: "webhook at hooks.example.com" }, { to: "mail to ops@example.com" }]);
     expect(harness.requestsTo("hooks")).toHaveLength(1);

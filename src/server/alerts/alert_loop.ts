@@ -131,7 +131,7 @@ class AlertLoop {
   /** Sends the test message that `wherry alerts test` requested, if any. */
   async #startTest(secret: Observed<Secret>, settings: AlertSettings): Promise<void> {
     const testId = secret.metadata.annotations?.[testAlertAnnotation];
-    // `trial` is the result of the last test message, and `trial.asked` is the ID of the request for it.
+    // `testResult.asked` is the ID of the request for the last test message.
     if (testId === undefined || testId === this.#report.testResult?.asked || testId === this.#startedTestId) return;
     this.#startedTestId = testId;
     const testDelivery = this.#notifier.sendTest(settings).then((results) => {

@@ -10,7 +10,7 @@ import { recordStart } from "./installation.ts";
 import { readNodeSetup } from "./node_setup.ts";
 import { releaseService, servicesOf } from "./uninstall_services.ts";
 
-/** `pointer` is the path of the file that records the service's data directory. */
+/** `pointerFile` is the path of the file that records the service's data directory. */
 const { environmentFile, pointerFile } = nodeService;
 const joinFlags = ["--server", "https://192.0.2.1:6443", "--token", "0123456789abcdef"];
 const serviceCgroupFiles = { "/proc/self/cgroup": "0::/system.slice/wherry.service\n" };

@@ -43,10 +43,7 @@ import { releaseService, servicesOf } from "./uninstall_services.ts";
 
 const containerGraceSeconds = 2;
 
-/**
- * Returns the data directories to remove: the node's, and that of the host's witness if `program` is set. `program`
- * means that the executable is removed too.
- */
+/** Returns the data directories to remove: the node's, and that of the host's witness if the binary is removed too. */
 export async function directoriesOf(
   { dataDir, removesBinary }: LocalNode,
   disk: DiskReader = realDisk,

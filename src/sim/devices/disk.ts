@@ -213,7 +213,7 @@ export class SimulatedDisk implements Disk {
     return this.#down;
   }
 
-  /** Cuts the power. Every call fails until `restore` is called. */
+  /** Cuts the power. Every call fails until `restorePower` is called. */
   cutPower(): void {
     this.#down = true;
     this.#incarnation++;

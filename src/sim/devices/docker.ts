@@ -57,7 +57,7 @@ export class SimDocker implements SimDaemon {
   accounts: ImageAccounts = { passwd: "root:x:0:0::/root:/bin/sh\n", group: "root:x:0:\n" };
   #available = true;
   #latencyFactor = 1;
-  /** The injected failures by operation. `share` is the probability, from 0 to 1, that a call fails. */
+  /** The injected failures by operation. Each call fails with the given probability, from 0 to 1. */
   readonly #faults = new Map<
     Verb,
     { readonly probability: number; readonly code: RuntimeErrorCode; readonly hangMs: number }
@@ -179,7 +179,7 @@ export class SimDocker implements SimDaemon {
     if (pod) this.emit({ type: "removed", podUid: pod.uid });
   }
 
-  /** Makes calls of `verb` fail with probability `share`, after hanging for `hangMs`. */
+  /** Makes calls of `verb` fail with the given probability, after hanging for `hangMs`. */
   fail(verb: Verb, probability: number, code: RuntimeErrorCode = "Unknown", hangMs = 0): void {
     if (probability === 0) this.#faults.delete(verb);
     else this.#faults.set(verb, { probability, code, hangMs });

@@ -14,7 +14,10 @@ export class SimDockerVolumes implements DockerVolumes {
   readonly #files: SimPodFiles;
   readonly #volumePathOf: (image: string) => string | undefined;
 
-  /** `volumePathOf` returns the path of an image's VOLUME instruction. A built image has its own first VOLUME. */
+  /**
+   * `volumePathOf` returns the path of an image's VOLUME instruction. For an image that the simulator built, the
+   * image's first VOLUME is used instead.
+   */
   constructor(docker: SimDocker, files: SimPodFiles, volumePathOf: (image: string) => string | undefined) {
     this.#docker = docker;
     this.#files = files;

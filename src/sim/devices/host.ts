@@ -179,8 +179,8 @@ export class SimShutdownInhibitor implements ShutdownInhibitor {
 }
 
 /**
- * A fake dialer. A connection succeeds if its "address:port" is in `open`, or if the `accepts` callback allows it.
- * Connections echo their input.
+ * A fake dialer. A connection succeeds if its "address:port" is in `openEndpoints`, or if the `accepts` callback allows
+ * it. Connections echo their input.
  */
 export class SimDialer implements Dialer {
   readonly openEndpoints = new Set<string>();

@@ -9,7 +9,7 @@ export interface Neighbour {
 
 /**
  * The load balancer addresses that are configured on one host. They stay configured when the node's process dies. Only
- * shared addresses are released then, so that another node can take them over.
+ * addresses that have a standby node are released then, so that the standby can take them over.
  */
 export class SimAddresses implements AddressLink {
   #held: readonly HeldAddress[] = [];
@@ -46,7 +46,7 @@ export class SimAddresses implements AddressLink {
 
   close(): void {}
 
-  /** Simulates the death of the node's process, which releases the shared addresses. */
+  /** Simulates the death of the node's process, which releases the addresses that have a standby node. */
   processDied(): void {
     this.#held = this.#held.filter(({ hasStandby }) => !hasStandby);
   }

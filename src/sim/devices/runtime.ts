@@ -351,7 +351,7 @@ export class SimRuntime implements ContainerRuntime {
     if (this.#docker.image(tag) === undefined) throw new RuntimeError("NotFound", `Cannot save the image ${tag}`);
     const built = this.#docker.builtImage(tag);
     if (built !== undefined) return imageArchive(tag, built);
-    // The archive of any other image contains only the image's name.
+    // The archive of an image that the simulator did not build contains only the image's name.
     return (async function* () {
       yield new TextEncoder().encode(tag);
     })();

@@ -8,7 +8,7 @@ export interface CertificateView {
   readonly notBeforeMs: number;
   readonly notAfterMs: number;
   readonly isRenewedAutomatically?: boolean;
-  /** The command that renews it. */
+  /** The command that renews the certificate. */
   readonly command: string;
 }
 

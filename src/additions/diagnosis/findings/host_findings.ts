@@ -5,7 +5,7 @@ import { isSmallHost } from "../../../lib/small_host.ts";
 import { quoted } from "../command_text.ts";
 import type { Finding, Severity } from "../finding.ts";
 
-/** Checks one host. `sharedPorts` are the host ports that Services and pods use. */
+/** Checks one host. `workloadPorts` are the host ports that Services and pods use. */
 export function hostFindings(hostInfo: HostDiagnostics, workloadPorts: readonly number[] = []): Finding[] {
   return [
     ...hostInfo.disks.flatMap(diskFindings),

@@ -1,6 +1,7 @@
 /**
  * Explains why pods do not start while their volume or host path is held. A hold is a lock that a move, restore or
- * rollback takes, so that no pod uses the data in the meantime.
+ * rollback takes, so that no pod uses the data in the meantime. A hold's `finish` and `cancel` fields are the command
+ * lines that complete or abort that operation.
  */
 import { timeMs } from "../../../kinds/meta/timestamp.ts";
 import { holdOf, type VolumeHold } from "../../../kinds/storage/volume_hold.ts";
@@ -62,8 +63,8 @@ export function heldVolumeCauses(state: StorageState): Cause[] {
 }
 
 /**
- * Diagnoses a standalone pod that was deleted to free a held volume. The hold stores the pod's manifest until it is
- * released.
+ * Diagnoses a standalone pod that was deleted to free a held volume. The hold stores the pod's manifest until the
+ * volume is released.
  */
 export function diagnoseSavedPod(
   name: string,

@@ -12,7 +12,11 @@ import { type InventoryInput, takeInventory } from "../../inventory/inventory.ts
 import type { Item } from "../../inventory/item.ts";
 import type { VolumeBackupStatus } from "../../wherry_api/storage/volume_backup.ts";
 
-/** The volume-related fields of the backup schedule's ConfigMap. `BackupState` in backup/schedule.ts describes them. */
+/**
+ * The volume-related fields of the backup schedule's ConfigMap. `to` is the destination. `set`, `due`, `last` and
+ * `checked` are the times when the schedule was saved, the next backup is due, the last backup succeeded and the data
+ * was verified.
+ */
 export interface ScheduleState {
   readonly set?: string | undefined;
   readonly to: string;

@@ -1,7 +1,8 @@
 /**
  * A path hold keeps pods from starting on a bind mount or host path while its data is replaced. A path has no API
  * object to annotate, so the holds of each node are stored in one ConfigMap. Unlike an annotation on the Node, the
- * ConfigMap can exist before the Node does. Other nodes cannot read it.
+ * ConfigMap can exist before the Node does. Other nodes cannot read the ConfigMap. A hold's `finish` and `cancel`
+ * fields are the command lines that complete or abort the restore.
  */
 import * as z from "zod/mini";
 import { VolumeHold } from "../../../kinds/storage/volume_hold.ts";
@@ -22,7 +23,7 @@ export function parsePathHolds(data: Readonly<Record<string, string>> | undefine
       holds.set(key, PathHold.parse(JSON.parse(text)));
     } catch {
       // Skip the value. Its path is unknown, and holding every path of the node would stop unrelated pods. Skipping is
-      // safe, because a restore commits only if its hold is readable.
+      // safe, because a restore replaces the path's data only if it can read its own hold.
     }
   return holds;
 }

@@ -27,7 +27,8 @@ export function define(cli: Cli) {
     .addHelpText("after", "\nExample:\n  wherry uninstall --yes")
     .action(async ({ dataDir, dockerHost, yes, keepProgram }) => {
       const { uninstall, environment, terminal, workingDirectory, disk } = cli.env;
-      // Other commands ignore an empty variable. Here, that would remove the installed node and the binary instead.
+      // Other commands ignore an empty variable. Ignoring it here would remove the installed node and the binary,
+      // instead of the node that the user meant.
       if (dataDir === undefined && environment.WHERRY_DATA_DIR === "")
         throw new UsageError("WHERRY_DATA_DIR is empty: specify the node's data directory, or unset the variable");
       const requestedDataDir = dataDir ?? environment.WHERRY_DATA_DIR;

@@ -167,9 +167,9 @@ async function checkedBucketAccess(cli: Cli, to: string, previous: BackupSchedul
 }
 
 /**
- * Returns the new encryption key, or undefined to keep the current key. WHERRY_BACKUP_PASSPHRASE may have been set for
- * other commands. It therefore replaces the key only if the current key is a passphrase and the command line specifies
- * both a schedule and a destination.
+ * Returns the new encryption key (stored in the schedule's `seal` field), or undefined to keep the current key.
+ * WHERRY_BACKUP_PASSPHRASE may have been set for other commands. It therefore replaces the key only if the current key
+ * is a passphrase and the command line specifies both a schedule and a destination.
  */
 async function readNewEncryptionKey(
   cli: Cli,

@@ -35,7 +35,7 @@ export function define(cli: Cli) {
         const path = resourcePath(kind, namespace, name);
         try {
           const object = anyObject(await api.json({ method: "GET", path }));
-          // The version makes the write fail if another client scales the object after the check.
+          // The resourceVersion makes the write fail if another client scales the object after the check.
           let precondition = {};
           if (currentReplicas !== undefined && currentReplicas !== -1) {
             const scale = anyObject(await api.json({ method: "GET", path: `${path}/scale` }));

@@ -176,7 +176,7 @@ export class FleetChecker {
       return ready?.status === "True" || (timeMs(ready?.lastTransitionTime) ?? 0) > atMs - cacheLagMs;
     }).length;
     // As in Kubernetes, rollouts and evictions are not coordinated. So a rollout is not blamed for recent evictions,
-    // and the reverse.
+    // and an eviction is not blamed for a recent rollout.
     const uncoordinatedCount = this.#terminated.filter(
       (other) => other.workload === workload && other.isEvicted !== isEvicted,
     ).length;

@@ -166,7 +166,7 @@ export class Backups {
       const reportedMs = Date.parse(reported ?? "");
       if (reported === undefined || reportedMs <= (last?.endedMs ?? 0)) continue;
       const reportedBackup = this.all.findLast(({ timeMs, endedMs }) => timeMs <= reportedMs && reportedMs <= endedMs);
-      // `probe` then checks that the volume can be restored from it.
+      // `testRestores` then checks that the volume can be restored from that backup.
       if (reportedBackup?.exists && reportedBackup.isInterrupted) reportedBackup.reportedGood.add(volume);
       else
         this.#deps.violations.report(
@@ -187,7 +187,7 @@ export class Backups {
   }
 
   /**
-   * Marks the items that the retention policy no longer covers as released. Returns a function that names the invariant
+   * Marks the items that the retention policy no longer covers as prunable. Returns a function that names the invariant
    * that deleting an item would violate, if any.
    */
   #applyRetention(): (backup: Backup, item: Item) => ViolationName | undefined {

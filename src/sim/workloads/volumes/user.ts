@@ -63,7 +63,7 @@ export interface RunOptions {
 export const outputOf = ({ stdout, stderr }: CommandResult): string => `${stderr}${stdout}`.trim();
 
 export class User {
-  /** The commands that were run with `act`, and their results. */
+  /** The commands that were run with `runAndRecord`, and their results. */
   readonly transcript: string[] = [];
   readonly #cluster: SequenceCluster;
   readonly #violations: Violations;
