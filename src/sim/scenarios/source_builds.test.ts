@@ -13,7 +13,7 @@ scenario(
   "a Dockerfile becomes an app with a domain, and is built only when its files change",
   async (shop, cluster) => {
     const url = await pushApp(shop, 1, "RUN echo compiled", "VOLUME /data");
-    const output = await shop.must(`source add ${url} --host shop.example.com --tls internal`);
+    const output = await shop.must(`source add ${url} --host shop.example.com`);
     expect(output).toContain("https://shop.example.com");
     expect(output.match(/#\d compiled/g)).toHaveLength(1);
     const before = await shop.containerIds();
@@ -204,7 +204,7 @@ scenario("an inspection reports the variables and builds, and stores nothing", a
 
 scenario("an app goes from wherry deploy to a source, and then to a Compose file", async (shop, cluster) => {
   const Dockerfile = dockerfile(1, "VOLUME /data");
-  const settings = "--host shop.example.com --tls internal -e LEVEL=2";
+  const settings = "--host shop.example.com -e LEVEL=2";
   await cluster.checkOut(checkout, { Dockerfile });
   await shop.must(`deploy ${settings}`);
   const before = await shop.containerIds();
