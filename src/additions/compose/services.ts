@@ -15,20 +15,7 @@ import { isLoopback, portsOf } from "./ports.ts";
 import { imagePortService, ingressesOf, routesOf, targetsPortByName } from "./routes.ts";
 import type { ServiceSpec } from "./service_spec.ts";
 import { parsePortRange } from "./short_syntax.ts";
-
-/**
- * The default ports of well-known images. Clients often connect to these services by hostname, without naming the port.
- */
-const wellKnownPorts: readonly (readonly [RegExp, readonly number[]])[] = [
-  [/postgres|postgis|pgvector|timescale/, [5432]],
-  [/mysql|mariadb|percona/, [3306]],
-  [/redis|valkey|keydb/, [6379]],
-  [/mongo/, [27017]],
-  [/rabbitmq/, [5672]],
-  [/memcached/, [11211]],
-  [/elasticsearch|opensearch/, [9200]],
-  [/\bnats\b/, [4222]],
-];
+import { portsGuessedFrom } from "./well_known_ports.ts";
 
 interface ExposedPort {
   readonly port: number;
@@ -206,7 +193,6 @@ function exposedPortsOf(
     const pattern = new RegExp(`(?<![\\w.-])${name.replaceAll(/[^\w-]/g, "\\$&")}:(\\d{2,5})(?!\\d)`, "g");
     for (const [, port] of configText.matchAll(pattern)) add(Number(port));
   }
-  const image = spec.image?.replace(/^.*\//, "").replace(/[:@].*$/, "") ?? "";
-  for (const [pattern, ports] of wellKnownPorts) if (pattern.test(image)) for (const port of ports) add(port);
+  for (const port of portsGuessedFrom(spec.image)) add(port);
   return [...exposedPorts.values()].sort((a, b) => a.port - b.port);
 }

@@ -2,10 +2,12 @@
  * Rewrites a stateless Compose service to use a rolling update, so that its old pod serves requests until the new pod
  * accepts connections. By default, Compose stops a container before it starts the replacement.
  */
+
 import type { AnyObject } from "../../../client/rest/object.ts";
 import { equalJson } from "../../../lib/json/fields.ts";
 import { fieldOf, isRecord } from "../../../lib/record.ts";
 import { builtImagePrefix } from "../../builds/image_name.ts";
+import { portsGuessedFrom } from "../../compose/well_known_ports.ts";
 import type { Bundle } from "../bundle.ts";
 import type { Manifest } from "../manifest.ts";
 import { lastApplied } from "../patch/last_applied.ts";
@@ -52,8 +54,10 @@ function mayOverlap(observed: Observed, bundle: Bundle, manifest: Manifest, live
   if (bundle.services.some(({ workload, imageVolumes }) => workload === name && imageVolumes?.length)) return false;
   const runsBuiltImage = containersOf(object).some(({ image }) => image?.startsWith(builtImagePrefix));
   const isWanted = runsBuiltImage || bundle.overlapsVersions === true || isOverlappingProject(observed, bundle);
+  const guessedPorts: unknown[] = runsBuiltImage ? [] : portsGuessedFrom(containersOf(object)[0]?.image);
+  const hasPort = targetPorts(bundle, object).some((port) => !guessedPorts.includes(port));
   // A service without ports may be a worker that must not run twice.
-  const overlapsByDefault = order === undefined && isWanted && targetPorts(bundle, object).length > 0;
+  const overlapsByDefault = order === undefined && isWanted && hasPort;
   if (order !== "start-first" && !overlapsByDefault) return false;
   // Nodes create a PVC for each VOLUME path of an image. The manifest does not list these PVCs.
   const hasImplicitClaim = imageVolumeClaims(observed.objects, namespace, bundle.project).some(

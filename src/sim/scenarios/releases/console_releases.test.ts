@@ -1,4 +1,4 @@
-/** Tests the rollbacks of the deploy route, which the console uses. */
+/** Tests the rollouts and rollbacks of the deploy route, which the console uses. */
 import { expect } from "bun:test";
 import { deployPath, type RollbackPreview } from "../../../additions/deploy/route/protocol.ts";
 import { composeFile, type Shop, scenario, service } from "../shop.test_support.ts";
@@ -33,4 +33,13 @@ scenario("a rollback pauses the app's source, and its preview does not", async (
   expect([source, (await shop.source("app")).state]).toEqual(["app", "Synced"]);
   expect(await post(shop, "rollback", { id, number: 1, digest: preview?.digest })).toContain('"isOk":true');
   expect([await shop.levels(), (await shop.source("app")).state]).toEqual([{ web: "1" }, "Paused"]);
+});
+
+scenario("a service is not probed on a port that is only guessed from its image's name", async (shop) => {
+  const previewOf = (fields: object) => {
+    const text = composeFile(service("metrics", fields))["compose.yaml"];
+    return post(shop, "preview", { files: [{ path: "compose.yaml", text }] });
+  };
+  expect(await previewOf({ expose: [9187] })).toContain("startupProbe");
+  expect(await previewOf({ image: "postgres-exporter:1" })).not.toContain("startupProbe");
 });
