@@ -16,6 +16,8 @@ import { readReleases } from "./releases/ledger.ts";
 
 const SavedSettings = z.object({
   host: z.string().optional(),
+  /** The service that `host` was last routed to. Other profiles or new services must not move the domain. */
+  hostService: z.string().optional(),
   port: z.int().optional(),
   tls: z.enum(["auto", "internal"]).optional(),
   variables: z.record(z.string(), z.string()),

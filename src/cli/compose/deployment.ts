@@ -1,6 +1,7 @@
 /** Plans and applies all or some of a Compose project's services. Every command that deploys one uses this. */
 
 import type { BuiltImages } from "../../additions/compose/context.ts";
+import type { DomainOptions } from "../../additions/compose/domain.ts";
 import { objectName } from "../../additions/compose/names.ts";
 import { namespaceProject } from "../../additions/compose/namespace.ts";
 import { type Composed, type ConversionOptions, composedObjects } from "../../additions/compose/objects.ts";
@@ -73,9 +74,13 @@ export async function planDeployment(
   const images =
     options.images ?? (builds.length > 0 ? currentImages(await readBuildHistory(api, target), builds) : {});
   const { settings, projectWith } = target.definition;
-  const domain = settings?.host ? { host: settings.host, port: settings.port, tls: settings.tls } : {};
+  const domain = savedDomain(target.definition, withSidecars);
   const composed = await convertProject(cli, projectWith?.(images) ?? withSidecars, { ...options, ...domain, images });
-  const objects = [...(settings ? [settingsSecret(target.name, settings)] : []), ...composed.objects];
+  const hostService = composed.domain?.service ?? settings?.hostService;
+  const objects = [
+    ...(settings ? [settingsSecret(target.name, { ...settings, hostService })] : []),
+    ...composed.objects,
+  ];
   const source = target.definition.paths.join(", ");
   // Leave the bundle's notes empty. Each command prints the notes itself, before it builds images or asks for
   // confirmation.
@@ -90,6 +95,15 @@ export async function planDeployment(
     ({ object }) => isWorkload(object) && serviceNamesIn(object).some((name) => names.includes(name)),
   );
   return { target, project, services, images, composed, bundle, workloads };
+}
+
+/** Returns the domain of `wherry deploy`, unless its service belongs to a profile that `project` does not enable. */
+function savedDomain({ settings, fullProject }: DefinedTarget["definition"], project: Project): DomainOptions {
+  if (!settings?.host) return {};
+  const { host, hostService, port, tls } = settings;
+  if (hostService === undefined) return { host, port, tls };
+  if (hostService in fullProject.services && !(hostService in project.services)) return {};
+  return { host: host.includes("=") ? host : `${hostService}=${host}`, port, tls };
 }
 
 /** Plans the same workloads again, with other images (default: the services' current images). */

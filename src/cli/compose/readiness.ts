@@ -2,13 +2,15 @@
 
 import { objectName } from "../../additions/compose/names.ts";
 import { seconds } from "../../additions/compose/units.ts";
-import { isOnLostNode, lostNodeText } from "../../additions/deploy/execute/outcome.ts";
+import { findLastingExit, isOnLostNode, lostNodeText } from "../../additions/deploy/execute/outcome.ts";
 import { isFinished, isStopped } from "../../additions/deploy/execute/stopped.ts";
+import { startsFirst } from "../../additions/deploy/plan/rolling_updates.ts";
 import { sleep } from "../../env/clock.ts";
 import { daemonSetKind } from "../../kinds/apps/daemon_set.ts";
 import { jobKind } from "../../kinds/batch/job.ts";
 import { fieldOf } from "../../lib/record.ts";
 import type { Cli } from "../cli.ts";
+import { deployContext } from "../deploy_context.ts";
 import { type Container, healthOf, listContainers } from "./containers.ts";
 import { workloadOf } from "./lifecycle.ts";
 import { listObjects, type ProjectObject, type Target, workloadKinds } from "./target.ts";
@@ -114,6 +116,11 @@ export async function awaitWorkloads(cli: Cli, target: Target, names: readonly s
       return verdict === "pending";
     });
     if (pending[0] === undefined) return;
+    // If the new pod of a rolling update fails, the old pod stays, so the workload would be pending forever.
+    for (const workload of workloads.filter((one) => pending.includes(one.name) && startsFirst(one))) {
+      const exit = await findLastingExit(await deployContext(cli), { ...workload, namespace: target.namespace });
+      if (exit !== undefined) throw failureError(exit, workload.name);
+    }
     if (clock.monotonicMs() >= deadlineMs)
       throw failureError(`${pending.join(", ")}: not ${goal.level} after ${goal.timeoutMs / 1000} s`, pending[0]);
     await sleep(clock, Math.min(round, 4) * pollMs, goal.signal);

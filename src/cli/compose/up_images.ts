@@ -2,7 +2,12 @@
 import { Option } from "@commander-js/extra-typings";
 import { imageOf } from "../../additions/compose/container.ts";
 import { type ServiceBuild, shortImageName } from "../../additions/compose/service_builds.ts";
+import { inspectThroughApi } from "../../additions/deploy/execute/pinned_images.ts";
+import { undefinedIfHidden } from "../../additions/deploy/record/store.ts";
+import { readList } from "../../client/rest/object.ts";
+import { nodeKind } from "../../kinds/core/node.ts";
 import type { Cli } from "../cli.ts";
+import { deployContext } from "../deploy_context.ts";
 import { type DockerHost, inspectImage, nodeDockerHosts } from "../images/docker_hosts.ts";
 import { type BuilderFlags, buildAndRecord } from "./builds/builder.ts";
 import { readBuildHistory, recordBuilds } from "./builds/history.ts";
@@ -83,13 +88,23 @@ export async function planImages(
 const isOnAll = async (hosts: readonly DockerHost[], image: string) =>
   (await Promise.all(hosts.map((host) => inspectImage(host, image)))).every((found) => found !== undefined);
 
+/** Returns false if a node cannot be queried, because that node may have the image. */
+async function isOnNoNode(cli: Cli, image: string): Promise<boolean> {
+  const context = await deployContext(cli);
+  const nodes = (await readList(context.api, nodeKind, undefined).catch(undefinedIfHidden)) ?? [];
+  const inspect = inspectThroughApi(context);
+  for (const { metadata } of nodes) if ((await inspect(metadata.name, image)) !== undefined) return false;
+  return nodes.length > 0;
+}
+
 async function isMissing(
   cli: Cli,
   hosts: readonly DockerHost[],
   { target, project, images }: ComposeDeployment,
   { service, image }: ServiceBuild,
 ): Promise<boolean> {
-  if (images[service] !== undefined) return false;
+  const built = images[service];
+  if (built !== undefined) return isOnNoNode(cli, built.image);
   if (hosts.length > 0) return !(await isOnAll(hosts, image));
   // Without access to the nodes' Docker, assume that they can pull a named image, and that they have a deployed one.
   if (project.services[service]?.image) return false;

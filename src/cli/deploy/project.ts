@@ -5,6 +5,7 @@ import { readRecord } from "../../additions/deploy/record/store.ts";
 import type { Cli } from "../cli.ts";
 import { buildInCluster, withFailureRecorded } from "../compose/builds/cluster.ts";
 import { recordBuilds } from "../compose/builds/history.ts";
+import { listContainers } from "../compose/containers.ts";
 import {
   applyDeployment,
   type ComposeDeployment,
@@ -13,7 +14,10 @@ import {
   planDeployment,
 } from "../compose/deployment.ts";
 import { warnOfDockerProject } from "../compose/import/docker_project.ts";
+import { workloadOf } from "../compose/lifecycle.ts";
+import { outdatedContainers, reachableHosts } from "../compose/node_images.ts";
 import { type DefinedTarget, projectExists } from "../compose/target.ts";
+import { planImages, prepareImages } from "../compose/up_images.ts";
 import { printableLines } from "../sources/source_details.ts";
 import { type AppliedApp, printChanges } from "./report.ts";
 import type { DeployRequest } from "./settings.ts";
@@ -41,10 +45,28 @@ export async function deployProject(
   const { images, log } = await withFailureRecorded(cli, unbuilt, buildInCluster(cli, unbuilt, builds));
   const deployment = { ...(await planWith(cli, target, images)), buildLog: log || undefined };
   for (const note of deployment.composed.notes) await cli.warn(`note: ${note}`);
+  const outdated = await pullAndFindOutdated(cli, deployment);
   const { api } = await cli.session();
   const onPreviewed = () => recordBuilds(api, target, builds, images);
-  const result = await applyDeployment(cli, deployment, { ...options, onPreviewed, awaitsReplacement: false });
+  const result = await applyDeployment(cli, deployment, {
+    ...options,
+    onPreviewed,
+    mustRecreate: ({ name }) => outdated.includes(name),
+    awaitsReplacement: false,
+  });
   return { name: target.name, bundle: deployment.bundle, result, variables: target.definition.settings?.variables };
+}
+
+/** Pulls images as `compose up` does, and returns the workloads whose tag refers to another image than they run. */
+async function pullAndFindOutdated(cli: Cli, deployment: ComposeDeployment): Promise<string[]> {
+  const { target, services, images } = deployment;
+  const pulledServices = services.filter((service) => images[service] === undefined);
+  const hosts = pulledServices.length > 0 ? await reachableHosts(cli) : [];
+  if (hosts.length === 0) return [];
+  const { pulls } = await planImages(cli, hosts, deployment, { build: true });
+  await prepareImages(cli, deployment, { pulls, builds: [] }, {});
+  const outdated = await outdatedContainers(hosts, await listContainers(cli, target));
+  return outdated.flatMap(({ container }) => workloadOf(container) ?? []);
 }
 
 async function planWith(cli: Cli, target: DefinedTarget, images: BuiltImages | undefined): Promise<ComposeDeployment> {

@@ -27,6 +27,7 @@ export function mergeSettings(saved: SavedSettings | undefined, request: DeployR
   const variables = Object.entries({ ...saved?.variables, ...request.variables });
   return {
     host: (request.host ?? saved?.host) || undefined,
+    hostService: (request.host ?? saved?.host) === saved?.host ? saved?.hostService : undefined,
     port: (request.port ?? saved?.port) || undefined,
     tls: request.tls ?? saved?.tls,
     variables: Object.fromEntries(variables.flatMap(([name, value]) => (value === null ? [] : [[name, value]]))),

@@ -12,8 +12,9 @@ import { eventKind } from "../../../kinds/core/event.ts";
 import { type Pod, podKind } from "../../../kinds/core/pod.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 import { isForbidden } from "../../../kinds/meta/status_error.ts";
-import { isRecord } from "../../../lib/record.ts";
+import { fieldOf, isRecord } from "../../../lib/record.ts";
 import { projectLabel } from "../../compose/context.ts";
+import { mustKeepRunning } from "../../wherry_api/deploy/built_images.ts";
 import { hasCompleted } from "../../wherry_api/deploy/compose_settings.ts";
 import type { DeployContext } from "../context.ts";
 import { type Manifest, podSpecOf, refOf } from "../manifest.ts";
@@ -241,6 +242,21 @@ export async function hasExitedContainer(context: DeployContext, manifest: Workl
   if (typeof pods === "string" || "problem" in pods) return false;
   const statuses = pods.flatMap(({ status }) => status.containerStatuses ?? []);
   return statuses.some(({ state, lastState }) => state?.terminated ?? lastState?.terminated);
+}
+
+/** Describes a container of the workload's current version that keeps crashing, or that has exited permanently. */
+export async function findLastingExit(context: DeployContext, manifest: Workload): Promise<string | undefined> {
+  const pods = await currentPods(context, manifest);
+  if (typeof pods === "string" || "problem" in pods) return undefined;
+  const minReadySeconds = fieldOf(manifest.object, "spec", "minReadySeconds");
+  if (pods.some((pod) => hasCompleted(pod) && mustKeepRunning(minReadySeconds, pod.spec.containers)))
+    return `${manifest.name} exited (0)`;
+  // Tolerate one restart, because a service often fails at first if it starts before its database is up.
+  const crashed = pods
+    .flatMap((pod) => (hasCompleted(pod) ? [] : (pod.status.containerStatuses ?? [])))
+    .find(({ state, restartCount }) => !state?.running && restartCount >= 2);
+  const exit = crashed?.state?.terminated ?? crashed?.lastState?.terminated;
+  return exit && `${crashed?.name} exited (${exit.exitCode})`;
 }
 
 /** Whether the workload has run and exited with 0, so that applying it unchanged starts nothing. */

@@ -9,9 +9,11 @@ import type { DeployContext } from "../context.ts";
 import { type CheckedPlan, liveObject } from "../dry_run.ts";
 import { keyOf, type Manifest, refOf } from "../manifest.ts";
 import { waitForObject } from "../wait.ts";
-import { awaitOutcome, hasExitedContainer, workloadOutcome } from "./outcome.ts";
+import { awaitOutcome, findLastingExit, hasExitedContainer, workloadOutcome } from "./outcome.ts";
 
 const [progressMessageDelayMs, timeoutMs] = [5000, 5 * 60_000];
+/** How long a new version may crash, for example until its database is up, before the wait for its rollout ends. */
+const crashGraceMs = 30_000;
 const replacementTimeoutMs = 30_000;
 
 /**
@@ -44,7 +46,7 @@ export function isUpToDate({ observed, decisions, preview }: CheckedPlan, worklo
 
 /**
  * Waits until the workload has no pods of an earlier version. Throws after five minutes, or if the new pods cannot
- * start.
+ * start or keep crashing.
  */
 export async function waitForRollout(context: DeployContext, workload: Manifest): Promise<void> {
   const { name, namespace } = workload;
@@ -52,8 +54,10 @@ export async function waitForRollout(context: DeployContext, workload: Manifest)
   await context.report({ type: "progress", text: `waiting for the new version of ${name} before it is published` });
   const deadlineMs = context.clock.monotonicMs() + timeoutMs;
   const outcome = await awaitOutcome(context, () => workloadOutcome(context, workload), deadlineMs);
-  const remainingMs = Math.max(1000, deadlineMs - context.clock.monotonicMs());
-  if (typeof outcome === "string" && (await waitForObject(context, workload, remainingMs, hasOnlyCurrentPods))) return;
+  if (typeof outcome === "string")
+    do {
+      if (await waitForObject(context, workload, crashGraceMs, hasOnlyCurrentPods)) return;
+    } while (context.clock.monotonicMs() < deadlineMs && (await findLastingExit(context, workload)) === undefined);
   throw new Error(
     `it was not applied, because it would publish the previous version of ${name}. For details, run: wherry why ${name} -n ${namespace}`,
   );
@@ -68,7 +72,10 @@ export async function awaitReplacement(context: DeployContext, workload: Manifes
   };
   const outcome = await awaitOutcome(context, check, context.clock.monotonicMs() + replacementTimeoutMs);
   if (outcome === "ok") return;
-  const cause = outcome === "pending" ? "is not ready yet" : outcome.problem;
+  const cause =
+    outcome === "pending"
+      ? "is not ready yet. If it does not listen on its declared port, give it a healthcheck"
+      : outcome.problem;
   const text = `${name} still runs its previous version, because the new one ${cause}. For details, run: wherry why ${name} -n ${namespace}`;
   await context.report({ type: "note", text });
 }

@@ -109,4 +109,5 @@ function withRollingUpdate(manifest: Manifest, bundle: Bundle): Manifest {
 }
 
 /** Whether `withRollingUpdates` has rewritten the Compose service. */
-export const startsFirst = ({ object }: Manifest): boolean => fieldOf(object, "spec", "minReadySeconds") !== undefined;
+export const startsFirst = ({ object }: Pick<Manifest, "object">): boolean =>
+  fieldOf(object, "spec", "minReadySeconds") !== undefined;

@@ -102,7 +102,7 @@ async function awaitWorkloads(
     const interference = await withRetries(context, () => findInterference(context, result, workloads, live));
     if (interference !== undefined) return interference;
     const nowMs = serverNow();
-    const rollouts = rolloutsOf(live, rfc3339(startedMs), nowMs);
+    const rollouts = rolloutsOf(live, rfc3339(startedMs), nowMs, { portsMustServe: true });
     const pending = rollouts.find(({ isFailing }) => isFailing) ?? rollouts[0];
     if (pending === undefined) {
       const hasCrashed = minStableMs > 0 && live.some(({ health }) => health && hasProblem(health.state));

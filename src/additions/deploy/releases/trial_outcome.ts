@@ -37,7 +37,9 @@ export async function checkTrial(
   const [nowMs, appliedMs] = [context.clock.now(), applied?.atMs ?? 0];
   const workloads = (release.onTrial ?? []).map((one) => ({ ...one, namespace: id.namespace }));
   const live = await readWorkloads(context.api, workloads, nowMs);
-  const verdict = verdictOf({ workloads }, rolloutsOf(live, rfc3339(appliedMs), nowMs), live, nowMs - appliedMs);
+  // A failed release has not recovered while one of its servers stays exited.
+  const rollouts = rolloutsOf(live, rfc3339(appliedMs), nowMs, { portsMustServe: release.failure !== undefined });
+  const verdict = verdictOf({ workloads }, rollouts, live, nowMs - appliedMs);
   // A workload that was stopped or deleted no longer fails, but has not recovered.
   const hasEvidence =
     live.length === workloads.length &&

@@ -87,10 +87,16 @@ export async function readWorkloads(
  */
 const startupGraceMs = 45_000;
 
-export function rolloutsOf(workloads: readonly LiveWorkload[], appliedAt: string, nowMs: number): Rollout[] {
+/** With `portsMustServe`, a Compose service with a port must keep running even if the cluster has not built it. */
+export function rolloutsOf(
+  workloads: readonly LiveWorkload[],
+  appliedAt: string,
+  nowMs: number,
+  { portsMustServe = false } = {},
+): Rollout[] {
   return workloads.flatMap((workload): Rollout[] => {
     const { ref: object, rollout, health } = workload;
-    if (isExitedServer(workload))
+    if (isExitedServer(workload, portsMustServe))
       return [{ object, isFailing: !isWithinGrace(appliedAt, nowMs, startupGraceMs), message: exitedServerMessage }];
     if (rollout?.state === "stalled") return [{ object, isFailing: true, message: rollout.reason }];
     if (health !== undefined && isBroken(health, nowMs)) {
@@ -112,8 +118,9 @@ function problemOf({ reason = "", rollout, ready, wanted }: Health): string {
 const exitedServerMessage = 'it has a port, but has exited with 0. If it is a one-shot step, set restart: "no"';
 
 /** Whether a Compose service that is expected to serve without a pause has completed instead. */
-function isExitedServer({ object, health }: LiveWorkload): boolean {
-  if (!mustKeepRunning(fieldOf(object, "spec", "minReadySeconds"), containersOf(object))) return false;
+function isExitedServer({ object, health }: LiveWorkload, portsMustServe: boolean): boolean {
+  const isServer = portsMustServe && containersOf(object).some(({ ports }) => ports?.length);
+  if (!isServer && !mustKeepRunning(fieldOf(object, "spec", "minReadySeconds"), containersOf(object))) return false;
   const imagesOf = (one: AnyObject) =>
     containersOf(one)
       .map(({ image }) => image)

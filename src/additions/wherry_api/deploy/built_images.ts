@@ -6,12 +6,17 @@ export const builtImagePrefix = "wherry.invalid/";
 interface Container {
   readonly image?: string | undefined;
   readonly ports?: readonly unknown[] | undefined;
+  readonly startupProbe?: unknown;
+  readonly readinessProbe?: unknown;
 }
 
 /**
- * Whether an exit with 0 is a failure of a Compose service, rather than its completion. It is if the service is built,
- * has a port, and starts its new pod first, which sets `minReadySeconds`.
+ * Whether an exit with 0 is a failure of a Compose service, rather than its completion. It is if the service is built
+ * and has a port. A container does not list a port that is only exposed, but such a service has a probe and
+ * `minReadySeconds` if it starts its new pod first.
  */
 export const mustKeepRunning = (minReadySeconds: unknown, containers: readonly Container[]): boolean =>
-  Boolean(minReadySeconds) &&
-  containers.some(({ image, ports }) => image?.startsWith(builtImagePrefix) && ports?.length);
+  containers.some(
+    ({ image, ports, startupProbe, readinessProbe }) =>
+      image?.startsWith(builtImagePrefix) && (ports?.length || (minReadySeconds && (startupProbe ?? readinessProbe))),
+  );
