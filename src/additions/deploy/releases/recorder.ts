@@ -104,7 +104,7 @@ export class ReleaseRecorder {
     return number;
   }
 
-  async #start(id: DeploymentId, { observed, preview, isIdle }: CheckedPlan): Promise<void> {
+  async #start(id: DeploymentId, { observed, preview, isIdle, decisions }: CheckedPlan): Promise<void> {
     const { api } = this.#context;
     const { restores, source } = this.#origin;
     // Without the right to read ConfigMaps there is no record either, which the executor has already reported.
@@ -117,7 +117,11 @@ export class ReleaseRecorder {
     const snapshot = snapshotOf(this.#bundle, observed, this.#only);
     await checkTrial(this.#context, id).catch(undefinedIfHidden);
     const [previous] = appliedReleases(await readReleases(api, id));
-    const workloads = watchedWorkloads(this.#stillOnTrial(previous), preview.changes);
+    // The preview lists a restarted workload as unchanged, but its tag may refer to a new image.
+    const restarted = [...decisions].flatMap(([step, { mustRestart }]) =>
+      step.type === "apply" && mustRestart ? refOf(step.manifest) : [],
+    );
+    const workloads = watchedWorkloads([...this.#stillOnTrial(previous), ...restarted], preview.changes);
     const onTrial = workloads
       .flatMap(({ namespace, apiVersion, kind, name }) =>
         namespace === id.namespace ? { apiVersion, kind, name } : [],

@@ -63,3 +63,11 @@ scenario("other profiles do not move the domain to another service", async (shop
     await shop.must(line);
   }
 });
+
+scenario("a service that is only re-created is on trial", async (shop, cluster) => {
+  await cluster.checkOut(checkout, composeFile(service("web")));
+  await shop.must("compose up -d");
+  await shop.must("compose up -d --force-recreate");
+  const { items } = JSON.parse(await shop.must("releases shop -o json"));
+  expect(items[0]).toMatchObject({ number: 2, onTrial: [{ name: "web" }] });
+});
