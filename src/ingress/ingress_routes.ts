@@ -9,7 +9,7 @@ import type { Secret } from "../kinds/core/secret.ts";
 import type { Observed } from "../kinds/kind.ts";
 import type { Ingress } from "../kinds/networking/ingress.ts";
 import type { IngressClass } from "../kinds/networking/ingress_class.ts";
-import { certificateHosts } from "./annotations/certificate_hosts.ts";
+import { createClientCertificateEnforcer } from "./annotations/certificate_hosts.ts";
 import { createHostCloser } from "./annotations/closed_hosts.ts";
 import { reportReservedHosts, withConsoleHosts, withSignInRoutes } from "./console_routes.ts";
 import type { HostRoute } from "./hosts.ts";
@@ -116,7 +116,7 @@ export function ingressRoutes(
     const mainIngresses = parsed.filter(({ settings }) => settings.canary === undefined);
     const canaries = new Canaries(parsed, owners);
     const closeHosts = createHostCloser(ingresses, owners, reporterFor);
-    const withClientCertificates = certificateHosts(ingresses, objects, owners, reporterFor);
+    const withClientCertificates = createClientCertificateEnforcer(ingresses, objects, owners, reporterFor);
     const hostsOf = (isSecure: boolean) =>
       withClientCertificates(
         closeHosts(listenerHosts(mainIngresses, challenges, { isSecure, hasCertificate, canaries, owners })),

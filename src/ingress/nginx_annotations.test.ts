@@ -15,7 +15,7 @@ const settingsOf = (values: Readonly<Record<string, string>>) => {
   const context = { ingress, objects: clusterOf([]), report() {} };
   const settings = ingressSettings(annotations, context);
   accessFilters(annotations, context);
-  return { ...settings, ...annotations.unhonoured() };
+  return { ...settings, ...annotations.notApplied() };
 };
 
 test("sizes and times are parsed in nginx's syntax", () => {
@@ -118,14 +118,14 @@ test("a line break in a value never reaches a header", () => {
 });
 
 test("an unused annotation is reported unless it matches Wherry's own behaviour", () => {
-  const { ignored, unenforceable } = settingsOf({
+  const { ignored, unenforcedAccessRules } = settingsOf({
     "proxy-buffering": "off",
     "websocket-services": "web",
     "enable-global-auth": "false",
     "configuration-snippet": "more_set_headers x",
   });
   expect(ignored).toEqual(["nginx.ingress.kubernetes.io/configuration-snippet"]);
-  expect(unenforceable).toEqual([]);
+  expect(unenforcedAccessRules).toEqual([]);
 });
 
 test("app-root redirects requests for / on every host", () => {

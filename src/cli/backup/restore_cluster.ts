@@ -14,7 +14,7 @@ import { ResticError, type ResticRepository } from "../../additions/volumes/back
 import {
   chooseClusterData,
   collidingPaths,
-  describeOrigins,
+  describeSourceBackups,
   titleOf,
   type UnsavedPath,
 } from "../../additions/volumes/restore/cluster_choice.ts";
@@ -28,7 +28,7 @@ import {
 import { BackupContents, imageFilter } from "../../additions/volumes/restore/contents.ts";
 import type { RestoreSource } from "../../additions/volumes/restore/context.ts";
 import { mappedNode, parseNodeMap } from "../../additions/volumes/restore/node_map.ts";
-import { placeholders } from "../../additions/volumes/restore/paths/node_paths.ts";
+import { placeholderNames } from "../../additions/volumes/restore/paths/node_paths.ts";
 import { displayName } from "../../additions/volumes/restore/placement.ts";
 import { savedInventoryInput } from "../../additions/volumes/restore/saved_inventory.ts";
 import { spaceNeeded } from "../../additions/volumes/restore/space.ts";
@@ -79,7 +79,7 @@ export async function restoreCluster(cli: Cli, source: RestoreSource, flags: Clu
   const plan: ClusterPlan = { version, source: path, repository, nodeMap, volumes, paths, images, begun: [] };
   if (resticRepository !== undefined) await checkSpace(cli, plan, dataDir);
   await cli.print(`Restoring cluster ${manifest.clusterUid} with its objects of ${manifest.created}`);
-  for (const line of describeOrigins(plan)) await cli.print(line);
+  for (const line of describeSourceBackups(plan)) await cli.print(line);
   for (const { image, time, backup } of images) await cli.print(`  image ${image}: from ${time} (${backup})`);
   await warnAboutMissingData(cli, plan);
   await warnAboutHostPaths(cli, plan, unsaved, dataDir);
@@ -156,7 +156,7 @@ async function hasData({ env }: Cli, path: string): Promise<boolean> {
   const target = (await files?.resolve(path)) ?? path;
   const kind = await files?.kindOf(target);
   if (kind !== "directory") return kind !== undefined;
-  return (await files?.list(target))?.some((name) => !placeholders.includes(name)) === true;
+  return (await files?.list(target))?.some((name) => !placeholderNames.includes(name)) === true;
 }
 
 /**

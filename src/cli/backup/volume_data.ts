@@ -3,10 +3,10 @@
  * error.
  */
 import { InvalidArgumentError, Option } from "@commander-js/extra-typings";
-import { recordBackup } from "../../additions/volumes/backup/destination_history.ts";
+import { addBackupToHistory } from "../../additions/volumes/backup/destination_history.ts";
 import { prepareVolumeBackup, type VolumeBackupOptions } from "../../additions/volumes/backup/prepare_backup.ts";
 import {
-  describeGaps,
+  describeMissingData,
   describeOutcome,
   describeProgress,
   type Verdict,
@@ -69,13 +69,13 @@ export async function prepareVolumeData(
   const save = async (backup: string): Promise<Verdict> => {
     try {
       const report = await (await preparation).save(backup);
-      for (const { severity, text } of describeGaps(report))
+      for (const { severity, text } of describeMissingData(report))
         await output.line(severity === "error" ? text : `${severity}: ${text}`);
       const verdict = verdictOf(report);
       if (verdict !== "saved")
         await output.line("WARNING: this backup is INCOMPLETE. It has the cluster's objects, but see the lines above");
       await output.flush();
-      if (hasVolumeData) await recordBackup(cluster.client, options.destination, backup);
+      if (hasVolumeData) await addBackupToHistory(cluster.client, options.destination, backup);
       return verdict;
     } catch (error) {
       await output.line(`error: the cluster's objects were saved, but not all volume data: ${describeError(error)}`);

@@ -30,7 +30,7 @@ interface Requirement {
  * Reports events on the Ingresses that another Ingress's requirement affects. Returns a function that adds the client
  * certificate filters to a listener's routing table.
  */
-export function certificateHosts(
+export function createClientCertificateEnforcer(
   servedIngresses: readonly Observed<Ingress>[],
   objects: AnnotationContext["objects"],
   owners: HostOwners,
@@ -67,7 +67,8 @@ type RequirementsOf = (namespace: string | undefined, host: string) => Requireme
 
 function filterOf(ingress: Observed<Ingress>, objects: AnnotationContext["objects"]): HttpFilter | undefined {
   const annotations = new Annotations(ingress.metadata.annotations ?? {});
-  const problems = () => annotations.unhonoured().unenforceable.filter((entry) => /^\S*\/auth-tls-/.test(entry));
+  const problems = () =>
+    annotations.notApplied().unenforcedAccessRules.filter((entry) => /^\S*\/auth-tls-/.test(entry));
   const filter = clientCertificateFilter(annotations, { ingress, objects, report() {} });
   if (annotations.has("auth-tls-secret") && problems().length > 0) return closedRouteFilter;
   return filter?.type === "clientCertificate" ? filter : undefined;

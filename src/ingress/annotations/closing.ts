@@ -27,17 +27,17 @@ export function mustClose(
   serviceName?: string,
 ): boolean {
   const waiver = ingress.metadata.annotations?.[waiverAnnotation] ?? "";
-  const { ignored, unenforceable, waived } = annotations.unhonoured(waiver);
+  const { ignored, unenforcedAccessRules, waived } = annotations.notApplied(waiver);
   const where = serviceName === undefined ? "" : ` on Service "${serviceName}"`;
   if (ignored.length > 0) report("AnnotationIgnored", `annotations${where} that have no effect: ${ignored.join(", ")}`);
   if (waived.length > 0)
     report("AccessControlWaived", `as ${waiverAnnotation} asks, not enforced${where}: ${waived.join(", ")}`);
-  if (unenforceable.length === 0) return false;
-  const keys = [...new Set([...waived, ...unenforceable].map((entry) => entry.split(" ")[0]))];
+  if (unenforcedAccessRules.length === 0) return false;
+  const keys = [...new Set([...waived, ...unenforcedAccessRules].map((entry) => entry.split(" ")[0]))];
   const subject = serviceName === undefined ? "this Ingress returns" : `requests for Service "${serviceName}" return`;
   report(
     closedReason,
-    `${subject} 503 because access control${where} cannot be enforced: ${unenforceable.join(", ")}. ` +
+    `${subject} 503 because access control${where} cannot be enforced: ${unenforcedAccessRules.join(", ")}. ` +
       `Fix or replace the annotation. To serve without it, annotate the Ingress with ${waiverAnnotation}=${keys.join(",")}`,
   );
   return true;

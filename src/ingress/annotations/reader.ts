@@ -11,11 +11,11 @@ export const waiverAnnotation = "wherry.io/serve-without";
  * The annotations that are not honoured. Each entry is an annotation's key, followed by the reason in parentheses if
  * there is one.
  */
-export interface UnhonouredAnnotations {
+export interface UnappliedAnnotations {
   /** Annotations that have no effect. */
   readonly ignored: readonly string[];
   /** Annotations that restrict access and cannot be enforced. */
-  readonly unenforceable: readonly string[];
+  readonly unenforcedAccessRules: readonly string[];
   /** Like `unenforceable`, but listed in the waiver. */
   readonly waived: readonly string[];
 }
@@ -127,12 +127,12 @@ export class Annotations {
   }
 
   /** Groups the annotations that were not honoured by their consequence. */
-  unhonoured(waiver = this.#values[waiverAnnotation]): UnhonouredAnnotations {
+  notApplied(waiver = this.#values[waiverAnnotation]): UnappliedAnnotations {
     const omissions = this.omissions();
     const restrictions = omissions.filter(({ restrictsAccess }) => restrictsAccess);
     return {
       ignored: omissions.filter(({ restrictsAccess }) => !restrictsAccess).map(describeOmission),
-      unenforceable: restrictions.filter(({ key }) => !isWaived(key, waiver)).map(describeOmission),
+      unenforcedAccessRules: restrictions.filter(({ key }) => !isWaived(key, waiver)).map(describeOmission),
       waived: restrictions.filter(({ key }) => isWaived(key, waiver)).map(describeOmission),
     };
   }

@@ -31,7 +31,7 @@ test.each<[Values, string]>([
   const annotations = new Annotations(traefikAnnotations(values));
   const { http, https } = servedSchemes(annotations);
   const schemes = [http && "http", https && "https"].filter(Boolean).join(" ");
-  expect(annotations.unhonoured().unenforceable.length > 0 ? "closed" : schemes).toBe(expected);
+  expect(annotations.notApplied().unenforcedAccessRules.length > 0 ? "closed" : schemes).toBe(expected);
 });
 
 test("each listener serves only the Ingresses of its entry point", () => {

@@ -13,7 +13,7 @@ import {
   type VolumeState,
 } from "../../additions/backup/schedule.ts";
 import type { NodeCaller } from "../../additions/rpc/operation.ts";
-import { checkDestination, recordBackup } from "../../additions/volumes/backup/destination_history.ts";
+import { addBackupToHistory, checkDestination } from "../../additions/volumes/backup/destination_history.ts";
 import type { Client } from "../../client/client.ts";
 import { sleep } from "../../env/clock.ts";
 import type { Env } from "../../env/env.ts";
@@ -87,9 +87,9 @@ export async function runScheduledBackup(sources: BackupSources, attempt: Attemp
       return sleep(clock, 0);
     },
   });
-  await recordBackup(client, destination, name);
+  await addBackupToHistory(client, destination, name);
   const volumeProblem = volumes && (await withKeepAlive(volumes.save(name)));
-  if (volumes !== undefined) await recordBackup(client, destination, name);
+  if (volumes !== undefined) await addBackupToHistory(client, destination, name);
   // Read the schedule again before pruning, because --keep may have been raised during the upload.
   const current = await attempt.rereadSchedule();
   if (current === undefined) return { name };

@@ -76,7 +76,7 @@ export function startReplicaController(
     },
     // True if the cluster keeps its quorum when one server fails. That takes three voting members, or an external etcd,
     // whose quorum does not depend on the servers.
-    hasThreeVoters: () =>
+    toleratesServerFailure: () =>
       cluster === undefined || cluster.members().filter(({ role }) => role !== "learner").length >= 3,
   };
   const control = (term: number, signal: AbortSignal) =>

@@ -16,7 +16,7 @@ export function simDirectoryCopies(files: SimPodFiles): DirectoryCopies {
   return {
     async recordBaseline(path) {
       const baselineTree = readTree(files, path);
-      const treeReader = (selectsChanged: boolean) => () => {
+      const createEntrySelector = (selectsChanged: boolean) => () => {
         const currentTree = readTree(files, path);
         return filterTree(
           currentTree,
@@ -24,7 +24,10 @@ export function simDirectoryCopies(files: SimPodFiles): DirectoryCopies {
             currentTree[entryPath] === null || (currentTree[entryPath] !== baselineTree[entryPath]) === selectsChanged,
         );
       };
-      return { listUnchanged: () => encode(treeReader(false)), archiveChanges: () => encode(treeReader(true)) };
+      return {
+        listUnchanged: () => encode(createEntrySelector(false)),
+        archiveChanges: () => encode(createEntrySelector(true)),
+      };
     },
     archive: (path) => encode(() => readTree(files, path)),
     async summarize(path) {

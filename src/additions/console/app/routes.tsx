@@ -60,8 +60,8 @@ export const routes: readonly Route[] = [
   {
     name: "browse",
     nav: { title: "Objects", icon: "objects" },
-    View: ({ rest: [group, plural], namespace, nowMs }) => (
-      <Browse namespace={namespace} group={group || "v1"} plural={plural || "pods"} nowMs={nowMs} />
+    View: ({ rest: [groupVersion, plural], namespace, nowMs }) => (
+      <Browse namespace={namespace} groupVersion={groupVersion || "v1"} plural={plural || "pods"} nowMs={nowMs} />
     ),
   },
   {
@@ -76,8 +76,8 @@ export const routes: readonly Route[] = [
   {
     name: "object",
     nav: "browse",
-    View: ({ rest, rest: [group = "", plural = "", namespace = "", name = ""] }) => (
-      <ObjectView key={rest.join("/")} group={group} plural={plural} namespace={namespace} name={name} />
+    View: ({ rest, rest: [groupVersion = "", plural = "", namespace = "", name = ""] }) => (
+      <ObjectView key={rest.join("/")} groupVersion={groupVersion} plural={plural} namespace={namespace} name={name} />
     ),
   },
 ];

@@ -41,7 +41,8 @@ export function createItemIdResolver(
   return (label) => {
     if (label.item !== undefined) return label.item;
     if (label.kind === "image") return `image/${label.image}`;
-    if (label.kind === "dump") return dumpIds(label.pod).find((id) => knownIds.has(id)) ?? dumpIds(label.pod)[0];
+    if (label.kind === "dump")
+      return possibleDumpIds(label.pod).find((id) => knownIds.has(id)) ?? possibleDumpIds(label.pod)[0];
     if (label.kind === "path") return label.item;
     const [namespace = "", claim] = label.claim?.split("/") ?? [];
     return itemIdByVolume.get(label.volume) ?? (claim ? claimItemId(namespace, claim) : `volume/${label.volume}`);
@@ -52,13 +53,15 @@ export function createItemIdResolver(
  * Returns the possible item IDs for a dump of the pod "NAMESPACE/NAME". The pod's workload is guessed from its name,
  * because controllers name a pod by appending one or two suffixes to the workload's name.
  */
-function dumpIds(pod: string): [string, ...string[]] {
+function possibleDumpIds(pod: string): [string, ...string[]] {
   const [namespace, name = ""] = pod.split("/");
-  const parent = /^(.+)-[a-z0-9]{5}$/.exec(name)?.[1];
-  const grandparent = /^(.+)-[a-z0-9]+$/.exec(parent ?? "")?.[1];
+  const withoutOneSuffix = /^(.+)-[a-z0-9]{5}$/.exec(name)?.[1];
+  const withoutTwoSuffixes = /^(.+)-[a-z0-9]+$/.exec(withoutOneSuffix ?? "")?.[1];
   const owners = [
-    ...(parent === undefined ? [] : [`daemonset/${parent}`, `job/${parent}`, `replicaset/${parent}`]),
-    ...(grandparent === undefined ? [] : [`deployment/${grandparent}`, `cronjob/${grandparent}`]),
+    ...(withoutOneSuffix === undefined
+      ? []
+      : [`daemonset/${withoutOneSuffix}`, `job/${withoutOneSuffix}`, `replicaset/${withoutOneSuffix}`]),
+    ...(withoutTwoSuffixes === undefined ? [] : [`deployment/${withoutTwoSuffixes}`, `cronjob/${withoutTwoSuffixes}`]),
   ];
   return [`dump/${namespace}/pod/${name}`, ...owners.map((owner) => `dump/${namespace}/${owner}`)];
 }

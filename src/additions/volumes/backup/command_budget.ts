@@ -18,7 +18,7 @@ export class CommandBudget {
   readonly #limitMs: number;
   #usedMs = 0;
   #command: RunningCommand | undefined;
-  #currentInterval: { readonly sinceMs: number; readonly timer: Timer } | undefined;
+  #chargingPeriod: { readonly sinceMs: number; readonly timer: Timer } | undefined;
 
   constructor(clock: Clock, limitMs = defaultCommandLimitMs) {
     this.#clock = clock;
@@ -37,8 +37,8 @@ export class CommandBudget {
    * `onTimeout` receives a phrase to append to "the command".
    */
   start({ timeoutMs }: PodSettings, onTimeout: (reason: string) => void): () => void {
-    const timesOutBeforeLimit = this.#usedMs + timeoutMs < this.#limitMs;
-    const reason = timesOutBeforeLimit
+    const isOwnTimeoutFirst = this.#usedMs + timeoutMs < this.#limitMs;
+    const reason = isOwnTimeoutFirst
       ? `did not finish within ${timeoutMs / 1000}s: raise ${podAnnotations.timeout}`
       : `was stopped, because ${this.#describeLimit()}`;
     const timeoutAtUsedMs = Math.min(this.#usedMs + timeoutMs, this.#limitMs);
@@ -65,14 +65,14 @@ export class CommandBudget {
   #resume(): void {
     if (this.#command === undefined) return;
     const timer = this.#clock.schedule(Math.max(0, this.#command.timeoutAtUsedMs - this.#usedMs), this.#command.expire);
-    this.#currentInterval = { sinceMs: this.#clock.monotonicMs(), timer };
+    this.#chargingPeriod = { sinceMs: this.#clock.monotonicMs(), timer };
   }
 
   #pause(): void {
-    if (this.#currentInterval === undefined) return;
-    this.#currentInterval.timer.cancel();
-    this.#usedMs += this.#clock.monotonicMs() - this.#currentInterval.sinceMs;
-    this.#currentInterval = undefined;
+    if (this.#chargingPeriod === undefined) return;
+    this.#chargingPeriod.timer.cancel();
+    this.#usedMs += this.#clock.monotonicMs() - this.#chargingPeriod.sinceMs;
+    this.#chargingPeriod = undefined;
   }
 
   #describeLimit(): string {

@@ -11,7 +11,7 @@ import { TestBucket, testAccess } from "../../backup/bucket.test_support.ts";
 import { backupName, ownerOf } from "../../backup/names.ts";
 import { destinationAt, scheduleObject } from "../../backup/schedule.ts";
 import { backupStatusAnnotation } from "../../wherry_api/storage/volume_backup.ts";
-import { checkDestination, recordBackup } from "./destination_history.ts";
+import { addBackupToHistory, checkDestination } from "./destination_history.ts";
 import { lastGoodBackups } from "./last_good.ts";
 import { ensurePassword } from "./password.ts";
 import { repositoryName } from "./repository.ts";
@@ -32,15 +32,15 @@ describe.each(["/backups", "s3://harbour"])("the check for lost backups at the d
         ? disk.writeFileAtomic(`${destinationUrl}/${name}`, new Uint8Array(1))
         : bucket.put(name);
     const check = (acceptMissing = false) => checkDestination(client, destination, { acceptMissing });
-    return { client, destination, put, check, config: `${repository}/config` };
+    return { client, destination, put, check, resticConfig: `${repository}/config` };
   }
 
   test("fails if the restic repository or the last scheduled archive is missing", async () => {
-    const { client, destination, put, check, config: resticConfig } = await setUp();
+    const { client, destination, put, check, resticConfig } = await setUp();
     await check();
     for (const name of [archiveOf(1), archiveOf(2), archiveOf(3, "another"), resticConfig]) await put(name);
-    await recordBackup(client, destination, archiveOf(2));
-    await recordBackup(client, destination, backupName(9e9));
+    await addBackupToHistory(client, destination, archiveOf(2));
+    await addBackupToHistory(client, destination, backupName(9e9));
     await check();
     await destination.remove(archiveOf(2));
     await expect(check()).rejects.toThrow(`Missing: the archive ${archiveOf(2)}.`);

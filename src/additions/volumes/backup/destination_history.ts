@@ -23,7 +23,7 @@ import { dropLastGood, lastGoodBackups } from "./last_good.ts";
 import { findPassword } from "./password.ts";
 import { repositoryName } from "./repository.ts";
 
-export const historyObject = { namespace: "kube-system", name: "wherry-backup-destinations" };
+export const historyConfigMap = { namespace: "kube-system", name: "wherry-backup-destinations" };
 const historyKey = "destinations.json";
 /** The maximum number of records. A limit is needed, because a script may back up to a new directory each day. */
 const maxRecords = 100;
@@ -59,14 +59,14 @@ const DestinationRecord = z.object({
 });
 export type DestinationRecord = z.infer<typeof DestinationRecord>;
 
-const findConfigMap = (client: Client, name: typeof historyObject) =>
+const findConfigMap = (client: Client, name: typeof historyConfigMap) =>
   client.get(configMapKind, name).catch((error: unknown) => {
     if (!isNotFound(error)) throw error;
     return undefined;
   });
 
 async function readHistory(client: Client) {
-  const object = await findConfigMap(client, historyObject);
+  const object = await findConfigMap(client, historyConfigMap);
   try {
     return { object, records: z.array(DestinationRecord).parse(JSON.parse(object?.data?.[historyKey] ?? "[]")) };
   } catch {
@@ -74,12 +74,16 @@ async function readHistory(client: Client) {
   }
 }
 
-export async function findRecord(client: Client, to: string): Promise<DestinationRecord | undefined> {
+export async function findDestinationRecord(client: Client, to: string): Promise<DestinationRecord | undefined> {
   return (await readHistory(client)).records.find((record) => isSameDestination(record.to, to));
 }
 
 /** Updates the record of the destination `to` with the fields in `change`. */
-export async function updateRecord(client: Client, to: string, change: Omit<DestinationRecord, "to">): Promise<void> {
+export async function updateDestinationRecord(
+  client: Client,
+  to: string,
+  change: Omit<DestinationRecord, "to">,
+): Promise<void> {
   for (let attempt = 1; ; attempt++) {
     const { object, records } = await readHistory(client);
     const before = records.find((record) => isSameDestination(record.to, to));
@@ -88,7 +92,7 @@ export async function updateRecord(client: Client, to: string, change: Omit<Dest
     const others = records.filter((other) => other !== before);
     const data = { [historyKey]: JSON.stringify([record, ...others].slice(0, maxRecords)) };
     try {
-      if (object === undefined) await client.create(configMapKind, { metadata: historyObject, data });
+      if (object === undefined) await client.create(configMapKind, { metadata: historyConfigMap, data });
       else await client.update(configMapKind, { ...editable(object), data });
       return;
     } catch (error) {
@@ -102,7 +106,7 @@ export async function updateRecord(client: Client, to: string, change: Omit<Dest
  * older Wherry releases record it only there.
  */
 export async function lastArchive(client: Client, to: string): Promise<string | undefined> {
-  const archive = (await findRecord(client, to))?.archive;
+  const archive = (await findDestinationRecord(client, to))?.archive;
   if (archive !== undefined) return archive ?? undefined;
   const state = (await findConfigMap(client, scheduleObject))?.data;
   return isSameDestination(state?.to ?? "", to) ? state?.file : undefined;
@@ -112,10 +116,10 @@ export async function lastArchive(client: Client, to: string): Promise<string | 
  * Returns the state of the last integrity check of the destination `to`. Falls back to the destination's record, so
  * that changing the schedule does not hide detected corruption.
  */
-export async function lastCheck(client: Client, to: string): Promise<CheckProgress> {
+export async function lastIntegrityCheck(client: Client, to: string): Promise<CheckProgress> {
   const state = (await findConfigMap(client, scheduleObject))?.data;
   if (isSameDestination(state?.to ?? "", to)) return CheckProgress.parse(state);
-  return (await findRecord(client, to))?.check ?? {};
+  return (await findDestinationRecord(client, to))?.check ?? {};
 }
 
 export const hasRepository = (destination: Destination, name: string): Promise<boolean> =>
@@ -125,16 +129,16 @@ export const hasRepository = (destination: Destination, name: string): Promise<b
  * Records a backup in the destination's history. Call it after the archive named `backup` is stored, and again after
  * its volume data is stored.
  */
-export async function recordBackup(client: Client, destination: Destination, backup: string): Promise<void> {
+export async function addBackupToHistory(client: Client, destination: Destination, backup: string): Promise<void> {
   const password = await findPassword(client);
   const repository = password === undefined ? undefined : repositoryName(password);
-  await updateRecord(client, destination.name, {
+  await updateDestinationRecord(client, destination.name, {
     ...(parseBackupName(backup)?.owner === undefined ? {} : { archive: backup }),
     ...(repository !== undefined && (await hasRepository(destination, repository)) ? { repository } : {}),
   });
 }
 
-export interface CheckOptions {
+export interface CheckDestinationOptions {
   /** True if the user removed the backups on purpose. The cluster then stops expecting them. */
   readonly acceptMissing?: boolean | undefined;
 }
@@ -146,14 +150,14 @@ export interface CheckOptions {
 export async function checkDestination(
   client: Client,
   destination: Destination,
-  { acceptMissing }: CheckOptions = {},
+  { acceptMissing }: CheckDestinationOptions = {},
 ): Promise<void> {
   const to = destination.name;
   const inspection = await inspectDestination(client, destination);
   const { names, archive, repository, lacksArchive, lacksRepository } = inspection;
   if (acceptMissing === true || inspection.isAccepted) {
     await dropLastGood(client, to, (backup) => lacksRepository || !names.includes(backup));
-    return updateRecord(client, to, {
+    return updateDestinationRecord(client, to, {
       archive: lacksArchive ? null : archive,
       repository: lacksRepository ? undefined : repository,
       acceptsMissing: undefined,
@@ -172,7 +176,7 @@ export async function findLoss(client: Client, destination: Destination): Promis
 
 async function inspectDestination(client: Client, destination: Destination) {
   const to = destination.name;
-  const record = await findRecord(client, to);
+  const record = await findDestinationRecord(client, to);
   const archive = await lastArchive(client, to);
   const repository = record?.repository ?? (await repositoryOfLastGood(client, to));
   // List the files after reading the record, so that a backup that finishes in between is not reported as missing.

@@ -27,7 +27,7 @@ import type { GroupJob, JobResult, StorageJob } from "./operations.ts";
 import { runCommand } from "./pod_commands.ts";
 import { defaultFreezeLimitMs, type PodSettings, podAnnotations, podSettings } from "./pod_settings.ts";
 import type { BackupSummary } from "./restic.ts";
-import { type Consistency, type SnapshotLabel, subjectOf } from "./tags.ts";
+import { type Consistency, itemKeyOf, type SnapshotLabel } from "./tags.ts";
 
 export interface GroupEffects extends PathEffects {
   readonly runtime: Pick<ContainerRuntime, "list" | "exec" | "version">;
@@ -86,14 +86,14 @@ export class GroupBackup {
       for (const member of this.#members) member.problem ??= describeError(error);
     }
     // A restore or a failover may have replaced the data while it was read.
-    await this.#forEachOrFail(this.#members, ({ job }) => this.#checkOwnership(job));
-    const unusedSnapshotIds = [...this.#createdSnapshots.keys()].filter(
+    await this.#forEachOrFail(this.#members, ({ job }) => this.#checkUsableOnNode(job));
+    const unneededSnapshotIds = [...this.#createdSnapshots.keys()].filter(
       (id) => !this.#members.some(({ saved }) => saved?.snapshotId === id),
     );
     // An unused snapshot that is tagged as consistent must be removed now. The other unused snapshots are removed after
     // the backup.
-    const wronglyTaggedIds = unusedSnapshotIds.filter((id) => this.#createdSnapshots.get(id) !== "inconsistent");
-    supersededSnapshotIds.push(...unusedSnapshotIds.filter((id) => !wronglyTaggedIds.includes(id)));
+    const wronglyTaggedIds = unneededSnapshotIds.filter((id) => this.#createdSnapshots.get(id) !== "inconsistent");
+    supersededSnapshotIds.push(...unneededSnapshotIds.filter((id) => !wronglyTaggedIds.includes(id)));
     if (wronglyTaggedIds.length > 0)
       await resticSlot.acquire().then(() => discardSnapshots(this.#run, wronglyTaggedIds));
     for (const { job, saved, problem, excludes = [] } of this.#members)
@@ -132,7 +132,7 @@ export class GroupBackup {
 
   async #inspect(job: StorageJob): Promise<Member | { readonly skipped: string }> {
     const { pool, nodeName } = this.#effects;
-    await this.#checkOwnership(job);
+    await this.#checkUsableOnNode(job);
     if (job.kind === "path") {
       const found = await inspectHostPath(this.#effects, job, this.#run.to);
       return "skipped" in found ? found : { job, directory: found.path, excludes: found.excludes };
@@ -147,7 +147,7 @@ export class GroupBackup {
     return { job, directory: pool.dataPath(volume), poolVolume: canSnapshot ? volume : undefined };
   }
 
-  async #checkOwnership(job: StorageJob): Promise<void> {
+  async #checkUsableOnNode(job: StorageJob): Promise<void> {
     const { client, nodeName } = this.#effects;
     if (job.kind === "path") {
       if ((await pathHoldOf(client, { nodeName, path: job.path })) === undefined) return;
@@ -169,7 +169,7 @@ export class GroupBackup {
     // Delete any pool snapshots that a crashed backup left behind.
     await this.#forEachOrFail(initialMembers, (member) => this.#deletePoolSnapshot(member));
     try {
-      if (await this.#captureUnused()) return;
+      if (await this.#tryCaptureUnused()) return;
       const failureReason = await this.#captureInUse().then(() => undefined, describeError);
       if (failureReason === undefined) return;
       for (const member of this.#members) member.problem = failureReason;
@@ -185,7 +185,7 @@ export class GroupBackup {
    * Backs up the volumes without freezing, if no container uses them. Returns false if a container is running, or if a
    * container started during the read.
    */
-  async #captureUnused(): Promise<boolean> {
+  async #tryCaptureUnused(): Promise<boolean> {
     const before = await this.#containers();
     if (before.running.length > 0) return false;
     const summaries = new Map<Member, BackupSummary>();
@@ -197,7 +197,7 @@ export class GroupBackup {
       for (const member of this.#members) await this.#deletePoolSnapshot(member);
       return false;
     }
-    await this.#recordSaved(summaries, "unused");
+    await this.#finishMembers(summaries, "unused");
     return true;
   }
 
@@ -207,7 +207,7 @@ export class GroupBackup {
     const poolVolume = this.#members[0]?.poolVolume;
     if (this.#members.length === 1 && poolVolume !== undefined) {
       await this.#withPreAndPostCommands(pods, () => this.#effects.pool.snapshot(poolVolume, poolSnapshotName));
-      return this.#recordSaved(new Map(), "snapshot");
+      return this.#finishMembers(new Map(), "snapshot");
     }
     const unfreezable = pods.find(({ freezeLimitMs }) => freezeLimitMs === 0);
     if (unfreezable !== undefined) {
@@ -223,7 +223,10 @@ export class GroupBackup {
     const currentPods = (await this.#containers()).runningPods.map(podSettings);
     const limits = currentPods.map(({ freezeLimitMs }) => freezeLimitMs);
     const limitMs = limits.length === 0 ? defaultFreezeLimitMs : Math.min(...limits);
-    await this.#recordSaved(await this.#withPreAndPostCommands(currentPods, () => this.#frozenPass(limitMs)), "frozen");
+    await this.#finishMembers(
+      await this.#withPreAndPostCommands(currentPods, () => this.#frozenPass(limitMs)),
+      "frozen",
+    );
   }
 
   async #frozenPass(limitMs: number): Promise<Map<Member, BackupSummary>> {
@@ -300,7 +303,7 @@ export class GroupBackup {
    * Records `summaries` as the members' results. A member without a summary is first backed up from its pool snapshot,
    * which was taken at the same instant.
    */
-  #recordSaved(summaries: ReadonlyMap<Member, BackupSummary>, consistency: Consistency): Promise<void> {
+  #finishMembers(summaries: ReadonlyMap<Member, BackupSummary>, consistency: Consistency): Promise<void> {
     return this.#forEachOrFail(this.#members, async (member) => {
       const summary = summaries.get(member) ?? (await this.#runResticPass(member, "snapshot"));
       const addedBytes = summary.addedBytes + (member.saved?.addedBytes ?? 0);
@@ -332,7 +335,7 @@ export class GroupBackup {
         ...(signal === undefined ? {} : { signal }),
       });
     await resticSlot.acquire();
-    const parentId = member.saved?.snapshotId ?? parentSnapshotIds.get(subjectOf(label));
+    const parentId = member.saved?.snapshotId ?? parentSnapshotIds.get(itemKeyOf(label));
     const summary = await backUp(parentId).catch((error: unknown) => {
       // Retry without a parent snapshot if retention has removed the parent since this backup began.
       if (parentId === undefined || !describeError(error).includes(parentId.slice(0, 8))) throw error;

@@ -17,7 +17,7 @@ export interface PathEffects {
 }
 
 /** The name of the directory in which a restore keeps the staged data and the data that it replaced. */
-const restoreDirectory = ".wherry-restore";
+const restoreDirectoryName = ".wherry-restore";
 
 export type InspectedPath =
   /** The resolved path to back up, with the patterns to exclude inside it. */
@@ -56,7 +56,7 @@ export async function inspectHostPath(
 }
 
 /** The exclude patterns for every bind mount and host path. They match only Wherry's own files. */
-export const standardExcludes = [restoreDirectory];
+export const standardExcludes = [restoreDirectoryName];
 
 /** Throws BackupError if `path` is missing, or if it is empty and `mustHaveFiles` is set. */
 export async function requireData({ files, nodeName }: PathEffects, path: string, mustHaveFiles: boolean) {
@@ -66,7 +66,7 @@ export async function requireData({ files, nodeName }: PathEffects, path: string
   if (!mustHaveFiles) return;
   const isEmpty =
     kind === "directory"
-      ? (await files.list(path)).every((name) => name === restoreDirectory)
+      ? (await files.list(path)).every((name) => name === restoreDirectoryName)
       : (await files.readFile(path, 1))?.length === 0;
   if (!isEmpty) return;
   const advice = kind === "directory" ? "mount its disk, or create a file in it" : "restore it, or write a line to it";

@@ -29,7 +29,7 @@ import { labelSnapshots } from "./tags.ts";
  * The number of parts that the repository is split into for verification. One part is read each day, so all data is
  * read once a week.
  */
-const checkParts = 7;
+const checkPartCount = 7;
 /**
  * The minimum time between verifications. It is less than a day, so that a daily backup that finishes early does not
  * skip its verification.
@@ -87,7 +87,7 @@ export async function maintainDestination(
       : undefined;
     const shouldCheck =
       openedRepository !== undefined && previousCheck !== undefined && isCheckDue(previousCheck, cluster.clock.now());
-    if (shouldCheck) check = await verifyNextPart(cluster, openedRepository, previousCheck, signal);
+    if (shouldCheck) check = await checkNextPart(cluster, openedRepository, previousCheck, signal);
     // Nothing is deleted from a repository that has failed its check.
     const intactRepository = check.checkProblem === undefined ? openedRepository : undefined;
     const listedDestination = await withFixedListing(destination);
@@ -132,10 +132,10 @@ async function openRepository(
   signal: AbortSignal,
 ): Promise<OpenedRepository> {
   const { to } = repository;
-  const isReady = (conditions: readonly { type?: string; status?: string }[] = []) =>
+  const readinessRank = (conditions: readonly { type?: string; status?: string }[] = []) =>
     Number(conditions.some(({ type, status }) => type === "Ready" && status === "True"));
   const nodes = (await client.listAll(nodeKind)).items.toSorted(
-    (a, b) => isReady(b.status.conditions) - isReady(a.status.conditions),
+    (a, b) => readinessRank(b.status.conditions) - readinessRank(a.status.conditions),
   );
   const problems: string[] = [];
   for (const { name: node } of nodes.map(({ metadata }) => metadata)) {
@@ -161,13 +161,13 @@ async function openRepository(
 const isCheckDue = ({ checked = "", checkProblem }: CheckState, nowMs: number): boolean =>
   !(nowMs - Date.parse(checked) < checkIntervalMs) || checkProblem !== undefined;
 
-async function verifyNextPart(
+async function checkNextPart(
   { caller, clock }: VolumeCluster,
   { node, repository }: OpenedRepository,
   { checked, checkedPart }: CheckState,
   signal: AbortSignal,
 ): Promise<CheckState> {
-  const check = { part: ((Number(checkedPart) || 0) % checkParts) + 1, parts: checkParts };
+  const check = { part: ((Number(checkedPart) || 0) % checkPartCount) + 1, parts: checkPartCount };
   try {
     await caller.call(node, maintenanceOperation, { repository, check, forget: [], prune: false }, { signal });
     return { checked: rfc3339(clock.now()), checkedPart: String(check.part) };

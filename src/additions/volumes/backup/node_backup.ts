@@ -37,7 +37,7 @@ import { type Restic, ResticError, type ResticRepository } from "./restic.ts";
 import { Mutex, ResticSlot } from "./restic_queue.ts";
 import { expiredSnapshots } from "./retention.ts";
 import { saveDump, saveImage } from "./stream_backup.ts";
-import { formatTag, isConsistent, labelSnapshots, subjectOf, tagsOf } from "./tags.ts";
+import { formatTag, isConsistent, itemKeyOf, labelSnapshots, tagsOf } from "./tags.ts";
 
 export interface NodeBackupEffects extends GroupEffects {
   readonly runtime: Pick<ContainerRuntime, "list" | "exec" | "version" | "imageStatus" | "saveImage">;
@@ -103,12 +103,12 @@ export class NodeBackup {
     { signal, report }: OperationContext<SaveProgress>,
     tagsFor = tagsOf,
   ): Promise<SaveResult> {
-    const { backup, repository: access } = request;
-    const repository = this.#restic().open(access, signal);
+    const { backup, repository: repositoryConfig } = request;
+    const repository = this.#restic().open(repositoryConfig, signal);
     const parentSnapshotIds = await this.#resticLock.run(signal, () => this.#findParents(repository, request));
     report({ finished: [] });
     const run: NodeRun = {
-      ...{ repository, to: access.to, backup, signal, parentSnapshotIds, report },
+      ...{ repository, to: repositoryConfig.to, backup, signal, parentSnapshotIds, report },
       ...{ supersededSnapshotIds: [], problems: [], tagsOf: tagsFor },
     };
     const results: JobResult[] = [];
@@ -148,19 +148,19 @@ export class NodeBackup {
     ];
   }
 
-  async forget({ repository: access, snapshots }: ForgetRequest, signal: AbortSignal): Promise<null> {
-    await this.#withRepository(access, signal, (repository) => repository.forget(snapshots));
+  async forget({ repository: repositoryConfig, snapshots }: ForgetRequest, signal: AbortSignal): Promise<null> {
+    await this.#withRepository(repositoryConfig, signal, (repository) => repository.forget(snapshots));
     return null;
   }
 
-  backupNames(access: Repository, signal: AbortSignal): Promise<string[]> {
-    return this.#withRepository(access, signal, async (repository) => [
+  backupNames(repositoryConfig: Repository, signal: AbortSignal): Promise<string[]> {
+    return this.#withRepository(repositoryConfig, signal, async (repository) => [
       ...new Set(labelSnapshots(await repository.snapshots([formatTag])).map(({ label }) => label.backup)),
     ]);
   }
 
-  maintain({ repository: access, check, forget, released, prune }: MaintenanceRequest, signal: AbortSignal) {
-    return this.#withRepository(access, signal, async (repository) => {
+  maintain({ repository: repositoryConfig, check, forget, released, prune }: MaintenanceRequest, signal: AbortSignal) {
+    return this.#withRepository(repositoryConfig, signal, async (repository) => {
       if (check !== undefined) await repository.check(check);
       const expired =
         forget.length === 0 ? [] : expiredSnapshots(await repository.snapshots([formatTag]), forget, released);
@@ -186,7 +186,7 @@ export class NodeBackup {
     // Prefer the newest consistent snapshot as the parent, because another backup may be about to forget an
     // inconsistent snapshot.
     const candidates = labelSnapshots(found).sort((a, b) => Number(isConsistent(a)) - Number(isConsistent(b)));
-    return new Map(candidates.map(({ id, label }) => [subjectOf(label), id]));
+    return new Map(candidates.map(({ id, label }) => [itemKeyOf(label), id]));
   }
 
   /**
@@ -240,8 +240,12 @@ export class NodeBackup {
     ]);
   }
 
-  #withRepository<T>(access: Repository, signal: AbortSignal, work: (opened: ResticRepository) => Promise<T>) {
-    return this.#resticLock.run(signal, () => work(this.#restic().open(access, signal)));
+  #withRepository<T>(
+    repositoryConfig: Repository,
+    signal: AbortSignal,
+    work: (opened: ResticRepository) => Promise<T>,
+  ) {
+    return this.#resticLock.run(signal, () => work(this.#restic().open(repositoryConfig, signal)));
   }
 
   #restic(): Restic {

@@ -7,12 +7,12 @@ import type { ManifestItem } from "./manifest.ts";
 import type { JobResult } from "./operations.ts";
 
 /** Why an item has no snapshot, or no consistent snapshot. */
-export type Gap = NonNullable<ManifestItem["gap"]>;
+export type UnsavedReason = NonNullable<ManifestItem["gap"]>;
 
 /** An item's result. The item has a good backup if `saved` is set and `gap` is not. */
 export interface Outcome extends Pick<JobResult, "saved" | "frozenMs"> {
   readonly item: Item;
-  readonly gap?: Gap | undefined;
+  readonly gap?: UnsavedReason | undefined;
   /** The item's own exclude patterns, and those that the node added. */
   readonly excludes: readonly string[];
   /** True if the item failed only because its node lacks restic or does not see the destination. */
@@ -21,7 +21,7 @@ export interface Outcome extends Pick<JobResult, "saved" | "frozenMs"> {
 
 export const hasFailed = ({ gap }: Outcome): boolean => gap?.cause === "failed";
 
-export const unsavedOutcome = (item: Item, gap: Gap): Outcome => ({ item, gap, excludes: item.excludes });
+export const unsavedOutcome = (item: Item, gap: UnsavedReason): Outcome => ({ item, gap, excludes: item.excludes });
 
 export function outcomeOf(item: Item, { saved, problem, skipped, frozenMs, excludes = [] }: JobResult): Outcome {
   if (skipped !== undefined) return unsavedOutcome(item, { cause: "system", reason: skipped });

@@ -8,7 +8,7 @@ import { backupStatusOfItem, type ItemStatuses } from "../../inventory/backup_st
 import type { Item } from "../../inventory/item.ts";
 import { imageVolumeOf } from "../../wherry_api/storage/image_volumes.ts";
 import type { Jobs, StorageJob } from "./operations.ts";
-import type { Gap } from "./outcome.ts";
+import type { UnsavedReason } from "./outcome.ts";
 
 /** The administrator's options, from `backup now` or from the schedule. */
 export interface BackupSettings {
@@ -22,7 +22,10 @@ export interface BackupSettings {
 }
 
 /** Returns why the backup will not contain the item, or undefined if a node should save it. */
-export function plannedGap({ kind, coverage }: Item, { bindMounts }: BackupSettings): Gap | undefined {
+export function plannedUnsavedReason(
+  { kind, coverage }: Item,
+  { bindMounts }: BackupSettings,
+): UnsavedReason | undefined {
   if (coverage.action !== "save" && coverage.action !== "invalid")
     return { cause: coverage.action, reason: coverage.reason };
   if (kind === "bind-mount" && bindMounts === false) return { cause: "excluded", reason: "--no-bind-mounts is set" };

@@ -15,9 +15,9 @@ import { type InventoryInput, type LocalImageOnNode, takeInventory } from "../..
 import type { Item } from "../../inventory/item.ts";
 import { workloadsOf } from "../../inventory/workloads.ts";
 import { readInventoryInput } from "../groups/read_inventory.ts";
-import { hasRepository, lastCheck } from "./destination_history.ts";
+import { hasRepository, lastIntegrityCheck } from "./destination_history.ts";
 import { ensurePassword, findPassword } from "./password.ts";
-import { type BackupSettings, plannedGap } from "./plan.ts";
+import { type BackupSettings, plannedUnsavedReason } from "./plan.ts";
 import { type CheckedNode, checkNode, checkSharedDirectory, type PreflightOptions } from "./preflight.ts";
 import { readItemStatuses } from "./record_status.ts";
 import type { VolumeBackupReport } from "./report.ts";
@@ -52,9 +52,9 @@ export async function prepareVolumeBackup(options: VolumeBackupOptions): Promise
   const { client, random, destination, settings } = options;
   const input = await readInventoryInput(client);
   const statuses = await readItemStatuses(client);
-  const toSave = (items: readonly Item[]) => items.filter((item) => plannedGap(item, settings) === undefined);
-  const records = await client.listAll(configMapKind, { labelSelector: recordLabel });
-  const images = [...new Set([...imagesInUse(input), ...records.items.flatMap(builtImagesOfReleases)])];
+  const toSave = (items: readonly Item[]) => items.filter((item) => plannedUnsavedReason(item, settings) === undefined);
+  const deploymentRecords = await client.listAll(configMapKind, { labelSelector: recordLabel });
+  const images = [...new Set([...imagesInUse(input), ...deploymentRecords.items.flatMap(builtImagesOfReleases)])];
   const nodes = await checkNodes(options, toSave(takeInventory(input)), images);
   const items = takeInventory({ ...input, localImages: localImagesOf(nodes, images, statuses) });
   const nodeProblems = new Map(nodes.flatMap(({ name, nodeProblem }) => (nodeProblem ? [[name, nodeProblem]] : [])));
@@ -65,23 +65,23 @@ export async function prepareVolumeBackup(options: VolumeBackupOptions): Promise
   const hasVolumeData =
     password !== undefined && (canSave || (await hasRepository(destination, repositoryName(password))));
   const isSetUp = nodes.length === 0 || nodes.some(({ nodeProblem }) => nodeProblem?.needsSetup !== true);
-  const imageFaults = nodes.flatMap(({ name, response }) =>
+  const imageProblems = nodes.flatMap(({ name, response }) =>
     (response?.imageProblems ?? []).map((one) => ({ ...one, name })),
   );
-  const hasAllImages =
-    nodes.every(({ response, imageProblem }) => response && !imageProblem) && imageFaults.length === 0;
+  const areAllImagesKnown =
+    nodes.every(({ response, imageProblem }) => response && !imageProblem) && imageProblems.length === 0;
   const currentItemIds = new Set(items.map(({ id }) => id));
-  const { checkProblem } = await lastCheck(client, options.target.to);
+  const { checkProblem } = await lastIntegrityCheck(client, options.target.to);
   const plan: BackupPlan = {
     ...{ items, statuses, nodeProblems, isSetUp },
     password: hasVolumeData ? password : undefined,
     clusterUid: input.namespaces?.find(({ metadata }) => metadata.name === "kube-system")?.metadata.uid ?? "",
     deletedItemIds: Object.keys(statuses).filter(
-      (id) => !currentItemIds.has(id) && (hasAllImages || !id.startsWith("image/")),
+      (id) => !currentItemIds.has(id) && (areAllImagesKnown || !id.startsWith("image/")),
     ),
     problems: [
       ...new Set(workloadsOf(input).flatMap(mountAnnotationProblems)),
-      ...imageFaults.flatMap(({ name, image, problem, isInvalidName }) =>
+      ...imageProblems.flatMap(({ name, image, problem, isInvalidName }) =>
         isInvalidName ? [] : [`image ${image} on node ${name}: NOT SAVED: ${problem}`],
       ),
     ],
@@ -90,7 +90,7 @@ export async function prepareVolumeBackup(options: VolumeBackupOptions): Promise
         ? []
         : [`this backup shares its data with earlier ones, which cannot be read back: ${checkProblem}`]),
       ...new Set(
-        imageFaults.flatMap(({ image, isInvalidName }) =>
+        imageProblems.flatMap(({ image, isInvalidName }) =>
           isInvalidName ? [`image ${image.slice(0, 80)} is not saved, because Docker rejects its name`] : [],
         ),
       ),
@@ -127,12 +127,12 @@ async function checkNodes(options: VolumeBackupOptions, items: readonly Item[], 
   const nodesWithItems = new Set(items.flatMap(({ node }) => node ?? []));
   const names = new Set([...all.map(({ metadata }) => metadata.name), ...nodesWithItems]);
   const nodes = await Promise.all([...names].map((name) => checkNode(options, name, images)));
-  const writers = nodes
+  const savingNodeNames = nodes
     .filter(
       ({ name, response, nodeProblem }) => !nodeProblem && (nodesWithItems.has(name) || response?.localImages.length),
     )
     .map(({ name }) => name);
-  const sharingProblems = await checkSharedDirectory(options, writers, options.target.to);
+  const sharingProblems = await checkSharedDirectory(options, savingNodeNames, options.target.to);
   return nodes.map(
     (node): CheckedNode => ({ ...node, nodeProblem: node.nodeProblem ?? sharingProblems.get(node.name) }),
   );

@@ -84,7 +84,7 @@ export function describeLeftOut(items: readonly ManifestItem[]): ReportLine[] {
 }
 
 /** Formats lines about everything that is missing from the backup, with failures last. */
-export function describeGaps(report: VolumeBackupReport): ReportLine[] {
+export function describeMissingData(report: VolumeBackupReport): ReportLine[] {
   return [
     ...describeLeftOut(report.items.map(manifestItemOf)),
     ...report.warnings.map((text) => ({ severity: "warning", text }) as const),

@@ -66,7 +66,7 @@ export class ResticSlot {
   readonly #clock: Clock;
   readonly #signal: AbortSignal;
   #release: (() => void) | undefined;
-  #hasBegun = false;
+  #hasAcquiredBefore = false;
 
   /** `onSlow` is called if a command takes longer than `commandGraceMs`. */
   constructor(locks: ResticLocks, clock: Clock, signal: AbortSignal, onSlow: () => void) {
@@ -78,8 +78,8 @@ export class ResticSlot {
 
   /** Acquires the main lock, unless the job already holds it. Jobs that have started take priority over new jobs. */
   async acquire(): Promise<void> {
-    this.#release ??= await this.#locks.main.acquire(this.#signal, this.#hasBegun);
-    this.#hasBegun = true;
+    this.#release ??= await this.#locks.main.acquire(this.#signal, this.#hasAcquiredBefore);
+    this.#hasAcquiredBefore = true;
   }
 
   release(): void {

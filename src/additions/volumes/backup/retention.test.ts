@@ -13,7 +13,7 @@ setDefaultTimeout(simulationTimeoutMs);
 
 const owner = ownerOf("uid", "1", "schedule");
 const items = ["claim/shop/data", "claim/shop/wal", "bind-mount/shop/p/srv", "dump/shop/deployment/db", "image/app:1"];
-const [data = "", wal = "", , dump = "", image = ""] = items;
+const [dataClaim = "", walClaim = "", , dump = "", image = ""] = items;
 const keepLast = (last: number): RetentionPolicy => ({ last, daily: 0, weekly: 0, monthly: 0 });
 
 type Outcome = "good" | "inconsistent" | "failed" | "excluded" | "absent";
@@ -82,7 +82,7 @@ class SimulatedDestination {
       const outcome = outcomes[id] ?? "good";
       if (outcome === "absent") return [];
       const [kind, , name = ""] = id.split("/");
-      const group = id === wal ? data : id;
+      const group = id === walClaim ? dataClaim : id;
       const volume = `pv-${name}-${this.generation}`;
       const claimFields = kind === "claim" ? { volume, claim: { name, uid: `uid-${volume}` } } : {};
       const record = { id, kind: "claim" as const, title: id, group, excludes: [], ...claimFields };
@@ -112,11 +112,11 @@ test.each(Array.from({ length: 16 }, (_, seed) => seed))(
     const random = new SeededRandom(seed);
     const randomBelow = (count: number) => (random.bytes(1)[0] ?? 0) % count;
     const policy = { last: 1 + randomBelow(3), daily: randomBelow(3), weekly: randomBelow(3), monthly: randomBelow(3) };
-    const history = new SimulatedDestination(policy);
-    const itemSets = [...items.map((item) => [item]), [data, wal]];
+    const destination = new SimulatedDestination(policy);
+    const itemSets = [...items.map((item) => [item]), [dataClaim, walClaim]];
     const goodBackups = new Map(itemSets.map((itemSet) => [itemSet, [] as { backup: string; generation: number }[]]));
     /** The items and item groups that were excluded or absent on some night. Their older backups expire normally. */
-    const retired = new Set<readonly string[]>();
+    const onceOmittedItemSets = new Set<readonly string[]>();
     const outcomes: Record<string, Outcome> = {};
     const oldFormatNights = randomBelow(10);
     for (let night = 0; night < 40; night++) {
@@ -126,18 +126,18 @@ test.each(Array.from({ length: 16 }, (_, seed) => seed))(
       const nextOutcome = choices[randomBelow(seed % 2 === 0 ? 5 : 7)] ?? "good";
       if (item !== undefined)
         outcomes[item] = nextOutcome === "inconsistent" && [dump, image].includes(item) ? "failed" : nextOutcome;
-      if (randomBelow(25) === 0) history.generation++;
+      if (randomBelow(25) === 0) destination.generation++;
       const unusualFormat = (["interrupted", "objects-only"] as const)[randomBelow(12)];
       const format = night < oldFormatNights ? "earlier" : (unusualFormat ?? "complete");
       const isUnlisted = randomBelow(10) === 0;
-      const backup = history.backUp({ outcomes, format, isUnlisted }, (1 + randomBelow(100)) * 3_600_000);
+      const backup = destination.backUp({ outcomes, format, isUnlisted }, (1 + randomBelow(100)) * 3_600_000);
       for (const [itemSet, backups] of goodBackups) {
         const states = itemSet.map((member) => outcomes[member] ?? "good");
         if (format !== "objects-only" && states.every((state) => state === "good"))
-          backups.unshift({ backup, generation: history.generation });
-        if (states.some((state) => state === "excluded" || state === "absent")) retired.add(itemSet);
+          backups.unshift({ backup, generation: destination.generation });
+        if (states.some((state) => state === "excluded" || state === "absent")) onceOmittedItemSets.add(itemSet);
         // Older releases do not record which items belong together.
-        if (itemSet.length > 1 && history.manifests.size === 0 && oldFormatNights > 0) {
+        if (itemSet.length > 1 && destination.manifests.size === 0 && oldFormatNights > 0) {
           backups.length = 0;
           continue;
         }
@@ -146,97 +146,98 @@ test.each(Array.from({ length: 16 }, (_, seed) => seed))(
           ([last]) => last?.backup,
         );
         const required = [
-          ...(retired.has(itemSet) ? names.slice(0, 1) : retainedBackups(names, policy)),
+          ...(onceOmittedItemSets.has(itemSet) ? names.slice(0, 1) : retainedBackups(names, policy)),
           ...(itemSet[0]?.startsWith("claim/") ? lastOfEachGeneration : []),
         ];
-        const lost = required.filter((name = "") => !itemSet.every((member) => history.canRestore(name, member)));
+        const lost = required.filter((name = "") => !itemSet.every((member) => destination.canRestore(name, member)));
         expect({ night, subject: itemSet, lost }).toEqual({ night, subject: itemSet, lost: [] });
       }
       const perSeries = policy.last + policy.daily + policy.weekly + policy.monthly;
-      const bound = (itemSets.length + 1) * perSeries + 4 * (history.generation + 1);
-      if (!isUnlisted) expect(history.archives.length).toBeLessThanOrEqual(bound);
+      const bound = (itemSets.length + 1) * perSeries + 4 * (destination.generation + 1);
+      if (!isUnlisted) expect(destination.archives.length).toBeLessThanOrEqual(bound);
     }
   },
 );
 
 test.each(items)("the number of backups stays bounded while %s keeps failing", (item) => {
-  const history = new SimulatedDestination(keepLast(2));
-  const good = [history.backUp(), history.backUp()];
-  for (let night = 0; night < 30; night++) history.backUp({ outcomes: { [item]: "failed" } });
-  expect(history.archives).toHaveLength(4);
-  expect(history.kept.map(({ backup }) => backup)).toEqual(good.reverse());
-  history.backUp();
-  history.backUp();
-  expect([history.archives.length, history.snapshots.length]).toEqual([2, 2 * items.length]);
+  const destination = new SimulatedDestination(keepLast(2));
+  const good = [destination.backUp(), destination.backUp()];
+  for (let night = 0; night < 30; night++) destination.backUp({ outcomes: { [item]: "failed" } });
+  expect(destination.archives).toHaveLength(4);
+  expect(destination.kept.map(({ backup }) => backup)).toEqual(good.reverse());
+  destination.backUp();
+  destination.backUp();
+  expect([destination.archives.length, destination.snapshots.length]).toEqual([2, 2 * items.length]);
 });
 
 test("keeps the last good backup of a deleted PVC until the user releases it", () => {
-  const history = new SimulatedDestination(keepLast(3));
-  const [, , last = ""] = [history.backUp(), history.backUp(), history.backUp()];
-  const night = { outcomes: { [data]: "absent" } } as const;
-  for (let count = 0; count < 5; count++) history.backUp(night);
-  expect(history.kept).toMatchObject([{ backup: last, reason: `it is the last good backup of the ${data}` }]);
-  history.released = [last];
-  history.backUp(night);
-  expect(history.archives).toHaveLength(3);
-  expect(history.snapshots.filter(({ id }) => id.startsWith(last))).toEqual([]);
+  const destination = new SimulatedDestination(keepLast(3));
+  const [, , last = ""] = [destination.backUp(), destination.backUp(), destination.backUp()];
+  const night = { outcomes: { [dataClaim]: "absent" } } as const;
+  for (let count = 0; count < 5; count++) destination.backUp(night);
+  expect(destination.kept).toMatchObject([{ backup: last, reason: `it is the last good backup of the ${dataClaim}` }]);
+  destination.released = [last];
+  destination.backUp(night);
+  expect(destination.archives).toHaveLength(3);
+  expect(destination.snapshots.filter(({ id }) => id.startsWith(last))).toEqual([]);
 });
 
 test("the reason for keeping a backup lists every item that has no other good copy", () => {
-  const history = new SimulatedDestination(keepLast(1));
-  history.backUp();
-  history.generation++;
-  history.backUp({ outcomes: { [data]: "absent", [dump]: "failed" } });
-  expect(history.kept.map(({ reason }) => reason.split("; "))).toEqual([
+  const destination = new SimulatedDestination(keepLast(1));
+  destination.backUp();
+  destination.generation++;
+  destination.backUp({ outcomes: { [dataClaim]: "absent", [dump]: "failed" } });
+  expect(destination.kept.map(({ reason }) => reason.split("; "))).toEqual([
     [
       `it is the last good backup of the ${dump}`,
-      `it is the last good backup of the ${data}`,
-      `it is the last good backup of the ${wal} from before it was re-created`,
+      `it is the last good backup of the ${dataClaim}`,
+      `it is the last good backup of the ${walClaim} from before it was re-created`,
     ],
   ]);
 });
 
 test("no backup is kept for an image that no workload uses", () => {
-  const history = new SimulatedDestination(keepLast(1));
-  history.backUp();
-  history.imagesInUse = [];
-  history.backUp({ outcomes: { [image]: "absent" } });
-  expect(history.kept).toEqual([]);
+  const destination = new SimulatedDestination(keepLast(1));
+  destination.backUp();
+  destination.imagesInUse = [];
+  destination.backUp({ outcomes: { [image]: "absent" } });
+  expect(destination.kept).toEqual([]);
 });
 
 test("no backup is kept for the ephemeral volumes of replaced pods", () => {
-  const history = new SimulatedDestination(keepLast(1));
-  for (const item of history.manifests.get(history.backUp())?.items ?? []) item.isEphemeral = item.claim !== undefined;
-  history.generation++;
-  history.backUp();
-  expect(history.kept).toEqual([]);
+  const destination = new SimulatedDestination(keepLast(1));
+  for (const item of destination.manifests.get(destination.backUp())?.items ?? [])
+    item.isEphemeral = item.claim !== undefined;
+  destination.generation++;
+  destination.backUp();
+  expect(destination.kept).toEqual([]);
 });
 
 test("backups from an older release expire once their items have newer backups", () => {
-  const history = new SimulatedDestination(keepLast(1));
-  history.backUp({ format: "earlier" });
-  history.backUp();
-  expect([history.archives.length, history.snapshots.length]).toEqual([1, items.length]);
+  const destination = new SimulatedDestination(keepLast(1));
+  destination.backUp({ format: "earlier" });
+  destination.backUp();
+  expect([destination.archives.length, destination.snapshots.length]).toEqual([1, items.length]);
 });
 
 test("keeps a backup if its successor lacks a key file, or if its own manifest is unreadable", () => {
-  const history = new SimulatedDestination(keepLast(2));
-  const [first, second] = [history.backUp(), history.backUp()];
-  history.files = history.files.filter((name) => name !== keyFileName(second));
-  history.backUp({ outcomes: { [data]: "failed" } });
-  history.backUp({ outcomes: { [data]: "failed" } });
-  expect(history.canRestore(first, data)).toBe(true);
-  history.manifests.delete(first);
-  for (let count = 0; count < 3; count++) history.backUp();
-  expect(history.kept).toMatchObject([{ backup: first, reason: "its manifest cannot be read" }]);
+  const destination = new SimulatedDestination(keepLast(2));
+  const [first, second] = [destination.backUp(), destination.backUp()];
+  destination.files = destination.files.filter((name) => name !== keyFileName(second));
+  destination.backUp({ outcomes: { [dataClaim]: "failed" } });
+  destination.backUp({ outcomes: { [dataClaim]: "failed" } });
+  expect(destination.canRestore(first, dataClaim)).toBe(true);
+  destination.manifests.delete(first);
+  for (let count = 0; count < 3; count++) destination.backUp();
+  expect(destination.kept).toMatchObject([{ backup: first, reason: "its manifest cannot be read" }]);
 });
 
 test("keeps the last good snapshot of each non-image item even if its archive was deleted", () => {
-  const history = new SimulatedDestination(keepLast(2));
-  const backups = [history.backUp(), history.backUp()];
-  history.snapshots.push({ id: "foreign", time: "", tags: [], root: "" });
-  const forgotten = expiredSnapshots(history.snapshots, backups);
-  expect(history.snapshots.map(({ id }) => id).filter((id) => !forgotten.includes(id))).toEqual([
+  const destination = new SimulatedDestination(keepLast(2));
+  const backups = [destination.backUp(), destination.backUp()];
+  destination.snapshots.push({ id: "foreign", time: "", tags: [], root: "" });
+  const forgotten = expiredSnapshots(destination.snapshots, backups);
+  expect(destination.snapshots.map(({ id }) => id).filter((id) => !forgotten.includes(id))).toEqual([
     ...items.filter((item) => item !== image).map((item) => `${backups[1]}/${item}`),
     "foreign",
   ]);

@@ -90,7 +90,7 @@ export function backupsKeptBeyondPolicy(
     for (const name of lastCopiesOf(one, backups, retainedNames, released))
       keep(name, lastBackupReason(one, backups), one.namespace);
   for (const backup of backups) {
-    const unknownReason = whyUnknown(backup, contents);
+    const unknownReason = whyContentsUnknown(backup, contents);
     if (unknownReason !== undefined) keep(backup.name, unknownReason);
   }
   return backups.flatMap((backup) => {
@@ -98,9 +98,11 @@ export function backupsKeptBeyondPolicy(
     if (found === undefined) return [];
     // Releasing a backup deletes all of it, so the reason must name everything that would be lost.
     const otherRetainedNames = new Set([...retainedNames].filter((name) => name !== backup.name));
-    const lostSeries = withoutOverlaps(series.filter((one) => isLastCopy(backup, one, backups, otherRetainedNames)));
-    const reasons = new Set([found.reason, ...lostSeries.map((one) => lastBackupReason(one, backups))]);
-    const isOfOneNamespace = lostSeries.every(
+    const seriesOnlyInBackup = withoutOverlaps(
+      series.filter((one) => isLastCopy(backup, one, backups, otherRetainedNames)),
+    );
+    const reasons = new Set([found.reason, ...seriesOnlyInBackup.map((one) => lastBackupReason(one, backups))]);
+    const isOfOneNamespace = seriesOnlyInBackup.every(
       ({ namespace }) => namespace === undefined || namespace === found.namespace,
     );
     return [{ ...found, reason: [...reasons].join("; "), namespace: isOfOneNamespace ? found.namespace : undefined }];
@@ -120,21 +122,21 @@ function withoutOverlaps(series: readonly Series[]): Series[] {
 function readBackups(names: readonly string[], contents: DestinationContents): Backup[] {
   const files = new Set(contents.files);
   const snapshots = labelSnapshots(contents.snapshots ?? []);
-  const identify = createItemIdResolver(snapshots, [...contents.manifests.values()]);
+  const resolveItemId = createItemIdResolver(snapshots, [...contents.manifests.values()]);
   const byBackup = Map.groupBy(snapshots, ({ label }) => label.backup);
   const images = new Set(contents.imagesInUse.map((image) => normalizedTag(image) ?? image));
   const newestManifest = names.map((name) => contents.manifests.get(name)).find((manifest) => manifest !== undefined);
-  const claims = new Set(newestManifest?.items.map(({ claim }) => claim?.uid));
+  const currentClaimUids = new Set(newestManifest?.items.map(({ claim }) => claim?.uid));
   // Protect only the images and ephemeral volumes that are still in use. Each rollout replaces them, so protecting old
   // ones would keep every backup.
   const isProtected = ({ item, isEphemeral, claimUid }: BackupEntry) => {
-    if (isEphemeral === true) return claims.has(claimUid);
+    if (isEphemeral === true) return currentClaimUids.has(claimUid);
     const image = /^image\/([^#]+)/.exec(item)?.[1];
     return image === undefined || images.has(normalizedTag(image) ?? image);
   };
   return names.map((name, index) => {
     const manifest = contents.manifests.get(name);
-    const entries = entriesOf(byBackup.get(name) ?? [], manifest, identify).filter(isProtected);
+    const entries = entriesOf(byBackup.get(name) ?? [], manifest, resolveItemId).filter(isProtected);
     // An interrupted backup can have both an inconsistent and a good snapshot of a volume. Sort the good snapshot last,
     // so that it overwrites the other entry.
     const byKey = new Map(
@@ -155,7 +157,7 @@ function seriesOf(backups: readonly Backup[]): Series[] {
   const series = new Map<string, Series>();
   const items = backups.flatMap(({ entries }) => entries.map((entry) => [entry]));
   const groups = backups.flatMap(({ entries }) => [...Map.groupBy(entries, ({ group }) => group ?? {}).values()]);
-  for (const [level, keyOf] of keyFunctions.entries())
+  for (const [keyFunctionIndex, keyOf] of keyFunctions.entries())
     for (const members of [...items, ...groups]) {
       const keys = [...new Set(members.map(keyOf))].sort();
       if (series.has(keys.join("\n"))) continue;
@@ -165,7 +167,7 @@ function seriesOf(backups: readonly Backup[]): Series[] {
       series.set(keys.join("\n"), {
         keys,
         items: ids,
-        tracksSpecificVolume: level > 0,
+        tracksSpecificVolume: keyFunctionIndex > 0,
         title,
         namespace: members[0]?.namespace,
       });
@@ -188,8 +190,8 @@ function stateIn({ byKey }: Backup, { keys }: Series): BackupEntry["state"] | un
  * new backup also counts against the policy, so that the backups of a deleted PVC expire normally.
  */
 function retainedGoodBackups(series: Series, backups: readonly Backup[], policy: RetentionPolicy): string[] {
-  const lastAttempt = backups.findIndex((backup) => stateIn(backup, series) !== undefined);
-  const laterBackups = backups.slice(0, lastAttempt).filter(({ hasManifest }) => hasManifest);
+  const lastAttemptIndex = backups.findIndex((backup) => stateIn(backup, series) !== undefined);
+  const laterBackups = backups.slice(0, lastAttemptIndex).filter(({ hasManifest }) => hasManifest);
   const good = backups.filter((backup) => backup.hasKeyFile && stateIn(backup, series) === "good");
   const retained = retainedBackups(
     [...laterBackups, ...good].map(({ name }) => name),
@@ -256,7 +258,7 @@ function lastBackupReason(series: Series, backups: readonly Backup[]): string {
 }
 
 /** Returns a reason to keep the backup if its contents cannot be determined. */
-function whyUnknown({ name, hasKeyFile }: Backup, { files, manifests, snapshots }: DestinationContents) {
+function whyContentsUnknown({ name, hasKeyFile }: Backup, { files, manifests, snapshots }: DestinationContents) {
   const manifest = manifests.get(name);
   if (manifest === undefined && files.includes(manifestFileName(name))) return "its manifest cannot be read";
   const mayHaveData = manifest === undefined ? hasKeyFile : manifest.items.some(({ snapshot }) => snapshot);
@@ -274,8 +276,8 @@ export function expiredSnapshots(
   released: readonly string[] = [],
 ): string[] {
   const labelled = labelSnapshots(snapshots);
-  const identify = createItemIdResolver(labelled);
-  const subjectOf = ({ label }: LabelledSnapshot) => (label.kind === "volume" ? label.volume : identify(label));
+  const resolveItemId = createItemIdResolver(labelled);
+  const subjectOf = ({ label }: LabelledSnapshot) => (label.kind === "volume" ? label.volume : resolveItemId(label));
   return [...Map.groupBy(labelled, subjectOf).values()].flatMap((series) => {
     const copies = series.map((snapshot, recency) => ({ snapshot, timeMs: recency, isGood: isConsistent(snapshot) }));
     const isExpired = ({ snapshot }: { snapshot: LabelledSnapshot }) => expired.includes(snapshot.label.backup);

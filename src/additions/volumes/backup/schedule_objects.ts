@@ -20,7 +20,12 @@ import {
   scheduleObject,
 } from "../../backup/schedule.ts";
 import { applyChange, type ScheduleChange, type ScheduleSettings } from "../../backup/schedule_change.ts";
-import { findRecord, lastArchive, lastCheck, updateRecord } from "./destination_history.ts";
+import {
+  findDestinationRecord,
+  lastArchive,
+  lastIntegrityCheck,
+  updateDestinationRecord,
+} from "./destination_history.ts";
 
 function ignoreNotFound(error: unknown): undefined {
   if (!isNotFound(error)) throw error;
@@ -67,7 +72,11 @@ export async function plannedSettings(
   oldSchedule: BackupSchedule | undefined,
   change: ScheduleChange,
 ): Promise<ScheduleSettings> {
-  return applyChange(oldSchedule, change, change.to === undefined ? undefined : await findRecord(client, change.to));
+  return applyChange(
+    oldSchedule,
+    change,
+    change.to === undefined ? undefined : await findDestinationRecord(client, change.to),
+  );
 }
 
 export interface ScheduleActions {
@@ -106,9 +115,9 @@ export async function setSchedule(
     set: setAt,
   };
   if (oldSchedule !== undefined) await saveToHistory(client, oldSchedule);
-  if (acceptMissing === true) await updateRecord(client, settings.to, { acceptsMissing: true });
+  if (acceptMissing === true) await updateDestinationRecord(client, settings.to, { acceptsMissing: true });
   const kept = sameDestinationSchedule && (await findBackupState(client))?.kept;
-  const check = await lastCheck(client, settings.to);
+  const check = await lastIntegrityCheck(client, settings.to);
   await writeBackupState(client, { ...publicSettingsOf(schedule), ...check, kept, due: setAt });
   await writeSchedule(client, schedule);
   return schedule;
@@ -129,9 +138,9 @@ async function saveToHistory(client: Client, schedule: BackupSchedule): Promise<
   const settings = {
     retention: policyOf(schedule),
     volumes: volumes || pausedVolumes,
-    check: await lastCheck(client, to),
+    check: await lastIntegrityCheck(client, to),
   };
-  await updateRecord(client, to, archive === undefined ? settings : { ...settings, archive });
+  await updateDestinationRecord(client, to, archive === undefined ? settings : { ...settings, archive });
 }
 
 /** Replaces the object in one write, so that an interruption cannot leave the cluster without a schedule. */

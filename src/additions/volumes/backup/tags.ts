@@ -87,7 +87,7 @@ export const isConsistent = ({ label }: LabelledSnapshot): boolean =>
   !("consistency" in label) || label.consistency !== "inconsistent";
 
 /** Returns a key that is equal for all snapshots of the same volume, path, dump or image. */
-export function subjectOf(label: SnapshotLabel): string {
+export function itemKeyOf(label: SnapshotLabel): string {
   if (label.kind === "volume") return `volume/${label.volume}`;
   if (label.kind === "path") return label.item;
   return label.kind === "dump" ? `dump/${label.pod}` : `image/${label.node}/${label.image}`;
@@ -102,9 +102,9 @@ export function snapshotsOfBackup(snapshots: readonly Snapshot[], backup: string
   const chosen = new Map<string, LabelledSnapshot>();
   for (const snapshot of labelSnapshots(snapshots)) {
     if (snapshot.label.backup !== backup) continue;
-    const subject = subjectOf(snapshot.label);
-    const earlier = chosen.get(subject);
-    if (earlier === undefined || isConsistent(snapshot) || !isConsistent(earlier)) chosen.set(subject, snapshot);
+    const itemKey = itemKeyOf(snapshot.label);
+    const earlier = chosen.get(itemKey);
+    if (earlier === undefined || isConsistent(snapshot) || !isConsistent(earlier)) chosen.set(itemKey, snapshot);
   }
   return [...chosen.values()];
 }

@@ -37,7 +37,7 @@ import { findPassword } from "./password.ts";
 import type { BackupSettings } from "./plan.ts";
 import { prepareVolumeBackup } from "./prepare_backup.ts";
 import { readItemStatuses } from "./record_status.ts";
-import { describeGaps, describeProgress, verdictOf } from "./report.ts";
+import { describeMissingData, describeProgress, verdictOf } from "./report.ts";
 import { type BackupOptions, ResticError, type ResticRepository, type Snapshot } from "./restic.ts";
 import { labelSnapshots } from "./tags.ts";
 
@@ -93,18 +93,14 @@ class TestCluster {
   hasRestic = true;
   isDamaged = false;
   nestedSubvolumes: string[] = [];
-  duringPass = async (_consistency: string) => {};
+  onResticPass = async (_consistency: string) => {};
   /** The highest number of restic commands that have run at the same time. */
   maxConcurrentRestics = 0;
   #runningRestics = 0;
   #nextId = 0;
 
   /** Starts a node. With `isOlderRelease`, it simulates an older Wherry release, which lacks the newer RPCs. */
-  startNode(
-    nodeName: string,
-    disk: NodeBackupEffects["disk"] = this.disk,
-    { isEarlier: isOlderRelease = false } = {},
-  ): void {
+  startNode(nodeName: string, disk: NodeBackupEffects["disk"] = this.disk, { isOlderRelease = false } = {}): void {
     const { client, clock, steps, files } = this;
     const node = new NodeBackup({
       ...{ nodeName, client, clock, disk, dataDir: "/srv/wherry" },
@@ -185,7 +181,7 @@ class TestCluster {
     backUpDirectory: async (directory, options) => {
       const consistency = options.tags.find((tag) => tag.startsWith("consistency="))?.split("=")[1] ?? "";
       this.steps.push(`${consistency} ${directory}`);
-      await this.#countAsResticRun(() => this.duringPass(consistency));
+      await this.#countAsResticRun(() => this.onResticPass(consistency));
       options.signal?.throwIfAborted();
       return this.#store(options);
     },
@@ -275,7 +271,7 @@ class TestCluster {
   }
 
   /** Advances the clock by one second at a time until `condition` holds. */
-  async until(condition: () => boolean | Promise<boolean>): Promise<void> {
+  async advanceUntil(condition: () => boolean | Promise<boolean>): Promise<void> {
     for (; !(await condition()); await Bun.sleep(1)) if (this.steps.length > 0) this.clock.advance(1000);
   }
 
@@ -284,7 +280,7 @@ class TestCluster {
   }
 
   /** Describes the snapshots that remain in the repository. */
-  kept(): string[] {
+  remainingSnapshots(): string[] {
     return labelSnapshots(this.snapshots).map(({ label }) =>
       label.kind === "volume" ? `${label.volume} ${label.consistency}` : label.kind,
     );
@@ -309,7 +305,7 @@ scenario("captures all volumes of a pod in one freeze, between its pre and post 
   expect(cluster.steps.join(", ")).toBe(
     "inconsistent /data/data, run pre, freeze, frozen /data/data, snapshot wal, thaw, run post, snapshot /pool/wal@, run dump",
   );
-  expect(cluster.kept()).toEqual(["data frozen", "wal snapshot", "dump"]);
+  expect(cluster.remainingSnapshots()).toEqual(["data frozen", "wal snapshot", "dump"]);
   const group = "claim/shop/data";
   expect(await cluster.manifest(backup)).toMatchObject([
     { id: group, group, volume: "data", claim: { name: "data" }, snapshot: { id: "1", consistency: "frozen" } },
@@ -334,10 +330,10 @@ scenario("thaws the pods at the freeze limit, and does not count that backup as 
   await cluster.addVolume("data");
   await cluster.addPod(["data"], { "freeze-limit": "5s" });
   const goodReport = await cluster.backUp();
-  cluster.duringPass = async (consistency) => (consistency === "frozen" ? cluster.clock.advance(5000) : undefined);
+  cluster.onResticPass = async (consistency) => (consistency === "frozen" ? cluster.clock.advance(5000) : undefined);
   const { items } = await cluster.backUp();
   expect(items).toMatchObject([{ frozenMs: 5000, gap: { reason: expect.stringContaining("within 5s") } }]);
-  expect(cluster.kept()).toEqual(["data frozen", "data inconsistent"]);
+  expect(cluster.remainingSnapshots()).toEqual(["data frozen", "data inconsistent"]);
   expect(await cluster.status("data")).toMatchObject({
     lastGood: { backup: goodReport.backup },
     lastAttempt: { result: "inconsistent" },
@@ -346,7 +342,7 @@ scenario("thaws the pods at the freeze limit, and does not count that backup as 
 
 scenario("discards a snapshot if a container started while it was taken", async (cluster) => {
   await cluster.addVolume("data");
-  cluster.duringPass = async (consistency) => (consistency === "inconsistent" ? undefined : cluster.addPod(["data"]));
+  cluster.onResticPass = async (consistency) => (consistency === "inconsistent" ? undefined : cluster.addPod(["data"]));
   const { items } = await cluster.backUp();
   expect(cluster.steps).toEqual([
     "unused /data/data",
@@ -355,7 +351,7 @@ scenario("discards a snapshot if a container started while it was taken", async 
     "frozen /data/data",
     "thaw",
   ]);
-  expect(cluster.kept()).toEqual(["data inconsistent"]);
+  expect(cluster.remainingSnapshots()).toEqual(["data inconsistent"]);
   expect(items[0]?.gap?.reason).toContain("a container started");
 });
 
@@ -366,7 +362,7 @@ scenario(
     await cluster.addPod(["data"], { "dump-command": "false", "pre-command": "false", "post-command": "post" });
     const { items } = await cluster.backUp();
     expect(cluster.steps).toEqual(["inconsistent /data/data", "run false", "run post", "run false"]);
-    expect(cluster.kept()).toEqual(["data inconsistent"]);
+    expect(cluster.remainingSnapshots()).toEqual(["data inconsistent"]);
     expect(items.map(({ gap }) => gap?.reason)).toEqual([
       "the pre command of pod shop/db-0 failed with exit code 1",
       "the dump command of pod shop/db-0 failed with exit code 1",
@@ -385,7 +381,7 @@ scenario("each volume that cannot be saved fails with its reason, and the others
   await cluster.addVolume("missing");
   await cluster.files.moveDirectory("/data/missing", "/data/moved");
   await cluster.backUp();
-  expect(cluster.kept()).toEqual(["good unused"]);
+  expect(cluster.remainingSnapshots()).toEqual(["good unused"]);
   expect((await cluster.status("excluded"))?.lastAttempt.result).toBe("excluded");
   const reasons = {
     held: "is held",
@@ -419,7 +415,7 @@ scenario("a schedule waits for a node that is still starting", async (cluster) =
   cluster.startNode("n2");
   for (; cluster.nodes.calls.length === 1; await Bun.sleep(1)) cluster.clock.advance(1000);
   await pendingBackup;
-  expect(cluster.kept()).toEqual(["data unused"]);
+  expect(cluster.remainingSnapshots()).toEqual(["data unused"]);
 });
 
 scenario("a node that does not see the destination leaves nothing but the archive there", async (cluster) => {
@@ -444,7 +440,7 @@ scenario("fails a whole group if one of its volumes fails, unless that volume wa
   ]);
   expect((await cluster.status("data"))?.lastGood?.backup).toBe(goodReport.backup);
 
-  cluster.duringPass = async (consistency) => {
+  cluster.onResticPass = async (consistency) => {
     if (consistency === "frozen") await cluster.client.delete(persistentVolumeKind, { name: "wal" });
   };
   const reportAfterDeletion = await cluster.backUp();
@@ -472,7 +468,7 @@ scenario("backs up bind mounts with their group, and reports the paths that are 
   ]);
   expect(verdictOf(report)).toBe("saved");
   expect((await cluster.manifest(report.backup)).find(({ path }) => path === "/srv/app")?.excludes).toEqual(["/media"]);
-  expect(describeGaps(report).map(({ text }) => text.split(",")[0])).toEqual([
+  expect(describeMissingData(report).map(({ text }) => text.split(",")[0])).toEqual([
     "bind mount /srv/app/media of shop is left out",
     "host path /srv/logs of shop is left out",
     "system paths and sockets are left out: /var/run/docker.sock",
@@ -490,7 +486,7 @@ scenario("backs up bind mounts with their group, and reports the paths that are 
   expect((await resultsOf()).sort()).toEqual(["excluded", "good", "good", "good"]);
   await cluster.files.writeFile("/srv/app.db", new Uint8Array(), 0o644);
   await cluster.client.delete(podKind, { namespace: "shop", name: "db-1" }, { gracePeriodSeconds: 0 });
-  expect(describeGaps(await cluster.backUp()).map(({ text }) => text)).toContainEqual(
+  expect(describeMissingData(await cluster.backUp()).map(({ text }) => text)).toContainEqual(
     expect.stringContaining("is empty, but had data"),
   );
   expect((await resultsOf()).sort()).toEqual(["excluded", "failed", "inconsistent"]);
@@ -511,7 +507,7 @@ scenario("skips system paths, Wherry's and Docker's directories, and the backup 
   const items = await cluster.manifest((await cluster.backUp()).backup);
   expect(items.map(({ gap }) => gap?.cause)).toEqual(["system", "system", "system", "system", "system", undefined]);
   expect(items.at(-1)?.excludes).toEqual(["/wherry", "/docker", "/shop/\\[old\\]"]);
-  expect(cluster.kept()).toEqual(["path"]);
+  expect(cluster.remainingSnapshots()).toEqual(["path"]);
 });
 
 for (const [fault, settings, options, message] of [
@@ -520,25 +516,29 @@ for (const [fault, settings, options, message] of [
   ["a dump whose pod is not running", { "dump-command": "dump" }, { phase: "Pending" }, "not running"],
   ["a failed pre command", { "pre-command": "false" }, {}, "INCONSISTENT"],
   ["a failed post command", { "post-command": "false" }, {}, "the post command"],
-  ["an entry that names no mount", { mounts: "/typo" }, {}, 'names "/typo"'],
-  ["an entry that tries to skip a claim", { "skip-mounts": "v0" }, {}, 'names "v0"'],
+  ["an annotation that names no mount", { mounts: "/typo" }, {}, 'names "/typo"'],
+  ["an annotation that tries to skip a claim", { "skip-mounts": "v0" }, {}, 'names "v0"'],
 ] as const)
   scenario(`${fault} fails the backup`, async (cluster) => {
     await cluster.addVolume("data");
     await cluster.addPod(["data"], settings, options);
     const report = await cluster.backUp({ dumpLimitBytes: 1024 });
-    expect([verdictOf(report), describeGaps(report).at(-1)?.text]).toEqual([
+    expect([verdictOf(report), describeMissingData(report).at(-1)?.text]).toEqual([
       "failed",
       expect.stringContaining(message),
     ]);
-    expect(cluster.kept()).not.toContain("dump");
+    expect(cluster.remainingSnapshots()).not.toContain("dump");
   });
 
 scenario("reports an invalid image name as a warning", async (cluster) => {
   await cluster.addVolume("data");
   await cluster.addPod([], {}, { namespace: "tenant", image: `${"a".repeat(300)}:1` });
   const report = await cluster.backUp();
-  expect([verdictOf(report), report.warnings.length, cluster.kept()]).toEqual(["saved", 1, ["data unused"]]);
+  expect([verdictOf(report), report.warnings.length, cluster.remainingSnapshots()]).toEqual([
+    "saved",
+    1,
+    ["data unused"],
+  ]);
 });
 
 for (const node of ["n1", "n2"])
@@ -570,11 +570,11 @@ for (const node of ["n1", "n2"])
           verdict = verdictOf(report);
           return report;
         });
-        await cluster.until(async () => (await cluster.status("data"))?.lastGood !== undefined);
-        await cluster.until(() => cluster.kept().includes("dump"));
+        await cluster.advanceUntil(async () => (await cluster.status("data"))?.lastGood !== undefined);
+        await cluster.advanceUntil(() => cluster.remainingSnapshots().includes("dump"));
         expect(cluster.clock.now() - startedMs).toBeLessThan(100_000);
-        await cluster.until(() => verdict !== undefined);
-        expect([verdict, describeGaps(await pendingBackup).at(-1)?.text]).toEqual([
+        await cluster.advanceUntil(() => verdict !== undefined);
+        expect([verdict, describeMissingData(await pendingBackup).at(-1)?.text]).toEqual([
           "failed",
           expect.stringContaining("--command-limit"),
         ]);
@@ -584,7 +584,7 @@ for (const node of ["n1", "n2"])
     );
 
 scenario("a node with an older release saves volumes and dumps, but not host paths", async (cluster) => {
-  cluster.startNode("old", cluster.disk, { isEarlier: true });
+  cluster.startNode("old", cluster.disk, { isOlderRelease: true });
   await cluster.addVolume("data", { node: "old" });
   await cluster.addPod(["data"], { "dump-command": "dump" }, { node: "old" });
   await cluster.addPod(["/srv/app"], {}, { node: "old", isCompose: true });

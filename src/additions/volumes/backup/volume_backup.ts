@@ -32,7 +32,7 @@ import {
   propagateGroupFailure,
   unsavedOutcome,
 } from "./outcome.ts";
-import { type BackupSettings, jobsOf, plannedGap } from "./plan.ts";
+import { type BackupSettings, jobsOf, plannedUnsavedReason } from "./plan.ts";
 import type { NodeProblem } from "./preflight.ts";
 import { type Attempt, dropItemStatuses, recordOutcomes } from "./record_status.ts";
 import type { VolumeBackupReport } from "./report.ts";
@@ -107,11 +107,11 @@ export class VolumeBackup {
     if (repository !== undefined) {
       const manifest = { version: 1 as const, backup, clusterUid, created, items: items.map(manifestItemOf) };
       await writeManifest(destination, manifest, repository.password).catch(
-        this.#failureRecorder("write the manifest"),
+        this.#errorHandlerFor("write the manifest"),
       );
       await this.#forgetSuperseded(repository);
     }
-    await dropItemStatuses(client, deletedItemIds).catch(this.#failureRecorder("record the results"));
+    await dropItemStatuses(client, deletedItemIds).catch(this.#errorHandlerFor("record the results"));
     return { items, problems: this.#problems, warnings: this.#warnings };
   }
 
@@ -121,7 +121,7 @@ export class VolumeBackup {
    */
   #recordIfSkipped(item: Item): boolean {
     const { nodeProblems, isSetUp } = this.#plan;
-    const gap = plannedGap(item, this.#options.settings);
+    const gap = plannedUnsavedReason(item, this.#options.settings);
     const nodeProblem = nodeProblems.get(item.node ?? "");
     if (gap !== undefined)
       this.#recordOutcome({ ...unsavedOutcome(item, gap), needsSetup: !isSetUp && item.volume === undefined });
@@ -141,7 +141,7 @@ export class VolumeBackup {
       // backup's key.
       await writeKeyFile(destination, backup, repository.password, encryption);
     } catch (error) {
-      this.#failureRecorder("write the key file")(error);
+      this.#errorHandlerFor("write the key file")(error);
       return this.#failRemaining([...itemsByNode.values()].flat(), describeError(error));
     }
     const { commandLimitMs, dumpLimitBytes } = settings;
@@ -227,7 +227,7 @@ export class VolumeBackup {
     if (signal.aborted) return;
     const members = propagateGroupFailure(await this.#reclassifyDeleted(reported).catch(() => reported));
     this.#outcomes.push(...members);
-    await recordOutcomes(client, members, this.#attempt).catch(this.#failureRecorder("record the results"));
+    await recordOutcomes(client, members, this.#attempt).catch(this.#errorHandlerFor("record the results"));
     for (const finished of members) onProgress?.({ finished });
   }
 
@@ -262,7 +262,7 @@ export class VolumeBackup {
       });
   }
 
-  #failureRecorder(action: string): (error: unknown) => void {
+  #errorHandlerFor(action: string): (error: unknown) => void {
     return (error) => void this.#problems.push(`cannot ${action}: ${describeError(error)}`);
   }
 }

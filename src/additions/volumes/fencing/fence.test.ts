@@ -69,12 +69,12 @@ async function setUpHolder(sim: Simulation, parameters: Record<string, string> =
     const lifetime = new ProcessLifetime();
     const transport: Transport = { send: (call) => host.send(call), watch: (call, end) => api.watch(call, end) };
     const effects = { client: new Client(lifetime.bind(transport)), clock: lifetime.clock(clock), log };
-    const [unfencedRuntime, ownGuard] = [lifetime.bind(docker.forCluster("cluster")), lifetime.bind(guard)];
-    const fencedPods = new FencedPods(unfencedRuntime, ownGuard);
+    const [unfencedRuntime, processGuard] = [lifetime.bind(docker.forCluster("cluster")), lifetime.bind(guard)];
+    const fencedPods = new FencedPods(unfencedRuntime, processGuard);
     const fence = new Fence({
       ...effects,
       events: { report: (_subject, _type, _reason, message) => void host.warnings.push(message) },
-      guard: ownGuard,
+      guard: processGuard,
       pods: fencedPods,
       runtime: unfencedRuntime,
       nodeName: "n1",
@@ -89,17 +89,17 @@ async function setUpHolder(sim: Simulation, parameters: Record<string, string> =
     return { fence, runtime, kill: () => lifetime.end() };
   };
   const complete = <T>(work: Promise<T>) => clock.complete(work, 30_000);
-  type Started = Awaited<ReturnType<typeof start>>;
-  const runPod = async ({ runtime }: Started, attempt = 0) => {
+  type StartedNode = Awaited<ReturnType<typeof start>>;
+  const runPod = async ({ runtime }: StartedNode, attempt = 0) => {
     const sandbox = await runtime.createPodSandbox(sandboxOf(pod, attempt));
     await runtime.startPodSandbox(sandbox);
     await runtime.startContainer(await runtime.createContainer(sandbox, containerOf(pod, { attempt })));
     return sandbox;
   };
   return {
-    ...{ api, clock, docker, guard, host, pod, record, change, done: complete },
+    ...{ api, clock, docker, guard, host, pod, record, change, complete },
     start: () => complete(start()),
-    runPod: (node: Started, attempt?: number) => complete(runPod(node, attempt)),
+    runPod: (node: StartedNode, attempt?: number) => complete(runPod(node, attempt)),
     disconnect: () => Object.assign(host, { send: () => new Promise(() => undefined) }),
     reconnect: () => Object.assign(host, { send: sendToApi }),
     state() {
@@ -112,7 +112,7 @@ async function setUpHolder(sim: Simulation, parameters: Record<string, string> =
 type HolderFixture = Awaited<ReturnType<typeof setUpHolder>>;
 
 /** Starts with a running pod on an armed volume. */
-function armedTest(
+function testWithArmedVolume(
   name: string,
   body: (fixture: HolderFixture, node: Awaited<ReturnType<HolderFixture["start"]>>) => Promise<void>,
 ) {
@@ -127,13 +127,13 @@ function armedTest(
   });
 }
 
-armedTest("renewing the lease does not write to the cluster store", async ({ clock, record, state }) => {
+testWithArmedVolume("renewing the lease does not write to the cluster store", async ({ clock, record, state }) => {
   const { sequence } = record();
   await clock.advance(120_000);
   expect([record().sequence, state()]).toEqual([sequence, "running"]);
 });
 
-armedTest(
+testWithArmedVolume(
   "pods freeze 15 s after the node is disconnected, and resume when it reconnects",
   async (fixture, { fence }) => {
     fixture.disconnect();
@@ -147,40 +147,46 @@ armedTest(
   },
 );
 
-armedTest("the 15 s lease starts when the request is sent, not when the response arrives", async (fixture) => {
-  let requestedAtMs: number | undefined;
-  fixture.host.send = async (call) => {
-    requestedAtMs = fixture.clock.monotonicMs();
-    fixture.disconnect();
-    const response = await fixture.api.send(call);
-    await sleep(fixture.clock, 3500);
-    return response;
-  };
-  await fixture.clock.runUntil(() => fixture.state() === "frozen", 30_000);
-  expect(fixture.clock.monotonicMs() - (requestedAtMs ?? 0)).toBeCloseTo(15_250);
-});
+testWithArmedVolume(
+  "the 15 s lease starts when the request is sent, not when the response arrives",
+  async (fixture) => {
+    let requestedAtMs: number | undefined;
+    fixture.host.send = async (call) => {
+      requestedAtMs = fixture.clock.monotonicMs();
+      fixture.disconnect();
+      const response = await fixture.api.send(call);
+      await sleep(fixture.clock, 3500);
+      return response;
+    };
+    await fixture.clock.runUntil(() => fixture.state() === "frozen", 30_000);
+    expect(fixture.clock.monotonicMs() - (requestedAtMs ?? 0)).toBeCloseTo(15_250);
+  },
+);
 
-armedTest(
+testWithArmedVolume(
   "in the Fencing state, the node can neither renew its lease nor disarm the volume",
   async (fixture, { fence }) => {
     await fixture.change({ state: "Fencing" });
-    await fixture.done(fence.disarm());
+    await fixture.complete(fence.disarm());
     await fixture.clock.advance(15_000);
     expect([fixture.state(), fixture.record().armed]).toEqual(["frozen", true]);
   },
 );
 
-armedTest("pods freeze if the node is not allowed to renew its lease", async ({ clock, state }, { fence }) => {
-  fence.renewOnlyIf(() => false);
-  await clock.advance(15_300);
-  expect(state()).toBe("frozen");
-});
+testWithArmedVolume(
+  "pods freeze if the node is not allowed to renew its lease",
+  async ({ clock, state }, { fence }) => {
+    fence.renewOnlyIf(() => false);
+    await clock.advance(15_300);
+    expect(state()).toBe("frozen");
+  },
+);
 
 for (const moved of [
   { holder: "n2", epoch: 2 },
   { holder: "n1", epoch: 3 },
 ])
-  armedTest(
+  testWithArmedVolume(
     `a frozen pod is killed without resuming if the volume is on node ${moved.holder} in a later epoch`,
     async (fixture, node) => {
       node.kill();
@@ -194,7 +200,7 @@ for (const moved of [
     },
   );
 
-armedTest("after a crash, Wherry renews the lease even if Docker does not respond", async (fixture, node) => {
+testWithArmedVolume("after a crash, Wherry renews the lease even if Docker does not respond", async (fixture, node) => {
   node.kill();
   fixture.docker.becomeUnavailable();
   await fixture.start();
@@ -202,27 +208,30 @@ armedTest("after a crash, Wherry renews the lease even if Docker does not respon
   expect([fixture.state(), fixture.record().armed]).toEqual(["running", true]);
 });
 
-armedTest("a graceful shutdown disarms the volume, and the next start arms it again", async (fixture, node) => {
-  await fixture.done(node.fence.disarm());
-  node.kill();
-  await fixture.clock.advance(60_000);
-  expect([fixture.state(), fixture.record().armed, fixture.guard.isRunning]).toEqual(["running", false, false]);
-  const restartedNode = await fixture.start();
-  await fixture.clock.runUntil(() => fixture.record().armed, 5000);
-  restartedNode.kill();
-  await fixture.clock.advance(15_300);
-  expect(fixture.state()).toBe("frozen");
-});
+testWithArmedVolume(
+  "a graceful shutdown disarms the volume, and the next start arms it again",
+  async (fixture, node) => {
+    await fixture.complete(node.fence.disarm());
+    node.kill();
+    await fixture.clock.advance(60_000);
+    expect([fixture.state(), fixture.record().armed, fixture.guard.isRunning]).toEqual(["running", false, false]);
+    const restartedNode = await fixture.start();
+    await fixture.clock.runUntil(() => fixture.record().armed, 5000);
+    restartedNode.kill();
+    await fixture.clock.advance(15_300);
+    expect(fixture.state()).toBe("frozen");
+  },
+);
 
-armedTest("a graceful shutdown without quorum leaves the guard running", async (fixture, node) => {
+testWithArmedVolume("a graceful shutdown without quorum leaves the guard running", async (fixture, node) => {
   fixture.disconnect();
-  await fixture.done(node.fence.disarm());
+  await fixture.complete(node.fence.disarm());
   node.kill();
   await fixture.clock.advance(15_300);
   expect(fixture.state()).toBe("frozen");
 });
 
-armedTest("the watchdog resets the host only if a crashed guard is not restarted", async (fixture, node) => {
+testWithArmedVolume("the watchdog resets the host only if a crashed guard is not restarted", async (fixture, node) => {
   fixture.guard.crash();
   await fixture.clock.advance(20_000);
   expect([fixture.state(), fixture.host.resets]).toEqual(["running", 0]);
@@ -232,7 +241,7 @@ armedTest("the watchdog resets the host only if a crashed guard is not restarted
   expect([fixture.state(), fixture.host.resets]).toEqual(["stopped", 1]);
 });
 
-armedTest("after a reboot, no container starts without a lease", async (fixture, node) => {
+testWithArmedVolume("after a reboot, no container starts without a lease", async (fixture, node) => {
   node.kill();
   fixture.docker.restart();
   fixture.guard.reboot();
@@ -246,22 +255,25 @@ armedTest("after a reboot, no container starts without a lease", async (fixture,
   expect(fixture.state()).toBe("frozen");
 });
 
-armedTest("after a reboot without a watchdog, the volume is disarmed before its pod starts", async (fixture, node) => {
-  node.kill();
-  fixture.docker.restart();
-  fixture.guard.reboot();
-  fixture.guard.hasWatchdog = false;
-  await fixture.runPod(await fixture.start(), 1);
-  expect(fixture.record().armed).toBe(false);
-  const { sequence } = fixture.record();
-  await fixture.clock.advance(300_000);
-  expect([fixture.state(), fixture.record().sequence]).toEqual(["running", sequence]);
-  expect(fixture.host.warnings).toEqual(["Automatic failover is off on node n1: the simulated host has no watchdog"]);
-  fixture.guard.hasWatchdog = true;
-  await fixture.clock.runUntil(() => fixture.record().armed, 65_000);
-});
+testWithArmedVolume(
+  "after a reboot without a watchdog, the volume is disarmed before its pod starts",
+  async (fixture, node) => {
+    node.kill();
+    fixture.docker.restart();
+    fixture.guard.reboot();
+    fixture.guard.hasWatchdog = false;
+    await fixture.runPod(await fixture.start(), 1);
+    expect(fixture.record().armed).toBe(false);
+    const { sequence } = fixture.record();
+    await fixture.clock.advance(300_000);
+    expect([fixture.state(), fixture.record().sequence]).toEqual(["running", sequence]);
+    expect(fixture.host.warnings).toEqual(["Automatic failover is off on node n1: the simulated host has no watchdog"]);
+    fixture.guard.hasWatchdog = true;
+    await fixture.clock.runUntil(() => fixture.record().armed, 65_000);
+  },
+);
 
-armedTest("pods do not freeze while failover is blocked for their volume", async (fixture) => {
+testWithArmedVolume("pods do not freeze while failover is blocked for their volume", async (fixture) => {
   await fixture.change({ failoverBlocked: "the cluster has no third vote" });
   await fixture.clock.advance(3000);
   fixture.disconnect();
@@ -280,7 +292,7 @@ test("a timed-out write cannot arm the volume after the guard has stopped", asyn
     };
     const { fence } = await fixture.start();
     await sim.clock.runUntil(() => delayedCall !== undefined, 5000);
-    await fixture.done(fence.disarm());
+    await fixture.complete(fence.disarm());
     await (delayedCall && fixture.api.send(delayedCall).catch(() => undefined));
     expect([fixture.record().armed, fixture.guard.isRunning]).toEqual([false, false]);
   });

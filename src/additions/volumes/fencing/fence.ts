@@ -27,12 +27,12 @@ import type { Guard, GuardOrder } from "./guard.ts";
 import {
   canFailOver,
   type Epochs,
-  isSuperseded,
+  guardOrderFor,
+  hasVolumeMoved,
   type Lease,
   leaseAfterRead,
   noLease,
   parseEpochs,
-  podDeadline,
   renewEveryMs,
 } from "./lease.ts";
 
@@ -64,7 +64,7 @@ export class Fence {
   readonly #options: FenceOptions;
   readonly #leases = new Map<string, Lease>();
   /** The volumes that this node holds according to its cache. */
-  readonly #heldInCache = new Set<string>();
+  readonly #cachedHeldVolumeNames = new Set<string>();
   /** The orders that the guard has confirmed, by pod UID. Undefined if the guard is not running. */
   #orders: ReadonlyMap<string, GuardOrder> | undefined;
   #guardFailure: { readonly message: string; readonly retryAtMs: number } | undefined;
@@ -113,9 +113,10 @@ export class Fence {
   observe(volume: Observed<PersistentVolume>, isDeleted = false): void {
     const { name } = volume.metadata;
     const isFenced = !isDeleted && replicationParameters(volume).failoverAfterMs !== undefined;
-    if (!isFenced || replicaRecordOf(volume)?.holder !== this.#options.nodeName) this.#heldInCache.delete(name);
-    else if (!this.#heldInCache.has(name)) {
-      this.#heldInCache.add(name);
+    if (!isFenced || replicaRecordOf(volume)?.holder !== this.#options.nodeName)
+      this.#cachedHeldVolumeNames.delete(name);
+    else if (!this.#cachedHeldVolumeNames.has(name)) {
+      this.#cachedHeldVolumeNames.add(name);
       this.#wake.abort();
     }
   }
@@ -167,7 +168,7 @@ export class Fence {
     await pods.checkFreezer(podUid);
     await this.acquire(volumeNames);
     const pod = pods.get(podUid);
-    if (pod === undefined || isSuperseded(pod.epochs, this.#leases))
+    if (pod === undefined || hasVolumeMoved(pod.epochs, this.#leases))
       throw retryableError("the pod's sandbox was stopped");
     const isGuarded = pod.canFreeze && this.#guardFailure === undefined && this.#orders?.has(podUid);
     if (!isGuarded && volumeNames.some((name) => this.#leases.get(name)?.mayBeArmed))
@@ -176,15 +177,15 @@ export class Fence {
 
   /** Returns the last monotonic time at which the pod may have been frozen, or undefined if it was never frozen. */
   lastFrozenMs(podUid: string): number | undefined {
-    this.#checkAndRecordFrozen(podUid);
+    this.#updateFrozenState(podUid);
     return this.#frozenAtMs.get(podUid);
   }
 
   isFrozen(podUid: string): boolean {
-    return this.#checkAndRecordFrozen(podUid);
+    return this.#updateFrozenState(podUid);
   }
 
-  #checkAndRecordFrozen(podUid: string): boolean {
+  #updateFrozenState(podUid: string): boolean {
     const { guard, clock } = this.#options;
     const until = this.#orders?.get(podUid)?.until;
     const isFrozen = until !== undefined && (until === "kill" || until <= guard.nowMs());
@@ -195,14 +196,14 @@ export class Fence {
   #leasedEpoch(name: string): number {
     const { epoch, expiresAtMs } = this.#leases.get(name) ?? noLease;
     if (typeof epoch === "number" && expiresAtMs > this.#options.guard.nowMs()) return epoch;
-    const cause = this.#heldInCache.has(name)
+    const cause = this.#cachedHeldVolumeNames.has(name)
       ? "there is no quorum, or the volume is failing over"
       : "it is not the holder";
     throw retryableError(`this node has no lease on volume ${name}: ${cause}`);
   }
 
   #isIdle(): boolean {
-    return this.#heldInCache.size + this.#leases.size === 0 && this.#orders === undefined;
+    return this.#cachedHeldVolumeNames.size + this.#leases.size === 0 && this.#orders === undefined;
   }
 
   /** Schedules a pass that renews all leases, and waits for it. The pass starts after this call. Never throws. */
@@ -222,15 +223,15 @@ export class Fence {
     const { pods } = this.#options;
     // Leases are renewed even if Docker does not respond, but no volume is armed until its pods are known.
     await this.#withTimeout(pods.discoverExisting()).catch(() => undefined);
-    const names = new Set([...this.#heldInCache, ...this.#leases.keys(), ...pods.volumeNames()]);
+    const names = new Set([...this.#cachedHeldVolumeNames, ...this.#leases.keys(), ...pods.volumeNames()]);
     const heldVolumes = (await Promise.all([...names].map((name) => this.#renewLease(name)))).filter(
       (one) => one !== undefined,
     );
     const toArm = heldVolumes.filter((one) => this.#shouldArm(one)).map(({ volume }) => volume.metadata.name);
     await this.#sendOrdersToGuard(toArm);
-    const armResults = await Promise.all(heldVolumes.map((one) => this.#recordArmed(one, toArm)));
+    const armResults = await Promise.all(heldVolumes.map((one) => this.#writeArmedFlag(one, toArm)));
     if (armResults.includes("disarmed")) await this.#sendOrdersToGuard([]);
-    this.#killSuperseded();
+    this.#stopPodsOfMovedVolumes();
     const volumesInUse = pods.volumeNames();
     for (const name of names) {
       const { epoch, mayBeArmed } = this.#leases.get(name) ?? noLease;
@@ -273,7 +274,7 @@ export class Fence {
     const { guard, pods, clock, log } = this.#options;
     const armed = [...this.#leases].filter(([, { mayBeArmed }]) => mayBeArmed).map(([name]) => name);
     const guarded = new Set([...armed, ...toArm]);
-    const orders = pods.list().flatMap(({ uid, epochs }) => podDeadline(uid, epochs, this.#leases, guarded) ?? []);
+    const orders = pods.list().flatMap(({ uid, epochs }) => guardOrderFor(uid, epochs, this.#leases, guarded) ?? []);
     try {
       if (guarded.size > 0) {
         this.#orders ??= new Map();
@@ -287,20 +288,20 @@ export class Fence {
       return;
     }
     for (const uid of this.#orders?.keys() ?? []) {
-      if (!this.#checkAndRecordFrozen(uid) || this.#loggedAsFrozen.has(uid)) continue;
+      if (!this.#updateFrozenState(uid) || this.#loggedAsFrozen.has(uid)) continue;
       this.#loggedAsFrozen.add(uid);
       log.warn("the guard has frozen a pod because its volume's lease expired", { podUid: uid });
     }
     this.#orders = guarded.size > 0 ? new Map(orders.map((order) => [order.podUid, order])) : undefined;
     for (const uid of this.#loggedAsFrozen) {
-      if (this.#checkAndRecordFrozen(uid)) continue;
+      if (this.#updateFrozenState(uid)) continue;
       this.#loggedAsFrozen.delete(uid);
       if (pods.get(uid) !== undefined) log.info("thawed a pod", { podUid: uid });
     }
     for (const uid of this.#frozenAtMs.keys()) if (pods.get(uid) === undefined) this.#frozenAtMs.delete(uid);
   }
 
-  async #recordArmed(held: HeldVolume, toArm: readonly string[]): Promise<"disarmed" | undefined> {
+  async #writeArmedFlag(held: HeldVolume, toArm: readonly string[]): Promise<"disarmed" | undefined> {
     const { client, nodeName, clock, log } = this.#options;
     const { volume, record } = held;
     const { name } = volume.metadata;
@@ -338,10 +339,10 @@ export class Fence {
    * Stops the pods whose volume has moved to another node, and then stops tracking them. This also covers unarmed
    * volumes, whose pods the guard does not kill.
    */
-  #killSuperseded(): void {
+  #stopPodsOfMovedVolumes(): void {
     const { pods, runtime, log } = this.#options;
     for (const { uid, epochs, sandboxIds } of pods.list()) {
-      if (!isSuperseded(epochs, this.#leases)) continue;
+      if (!hasVolumeMoved(epochs, this.#leases)) continue;
       for (const id of sandboxIds) {
         if (this.#stoppingSandboxIds.has(id)) continue;
         this.#stoppingSandboxIds.add(id);

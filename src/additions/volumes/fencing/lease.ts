@@ -23,7 +23,7 @@ export interface Lease {
 
 export const noLease: Lease = { epoch: undefined, expiresAtMs: 0, mayBeArmed: false };
 
-export interface RecordRead {
+export interface ReplicaRecordReadResult {
   /** Undefined if the volume was deleted. */
   readonly record: ReplicaRecord | undefined;
   /** When the request was sent. */
@@ -32,7 +32,11 @@ export interface RecordRead {
   readonly mayRenew: boolean;
 }
 
-export function leaseAfterRead(lease: Lease, { record, requestedAtMs, mayRenew }: RecordRead, nodeName: string): Lease {
+export function leaseAfterRead(
+  lease: Lease,
+  { record, requestedAtMs, mayRenew }: ReplicaRecordReadResult,
+  nodeName: string,
+): Lease {
   if (record?.holder !== nodeName) return { ...lease, epoch: "lost", expiresAtMs: 0 };
   const mayBeArmed = lease.mayBeArmed || record.armed;
   const isRenewed = grantsLease(record, nodeName) && (mayRenew || !mayBeArmed);
@@ -56,12 +60,12 @@ export function parseEpochs(text: string): Epochs {
 }
 
 /** Whether any of the pod's volumes has changed nodes since the pod started. */
-export function isSuperseded(epochs: Epochs, leases: ReadonlyMap<string, Lease>): boolean {
+export function hasVolumeMoved(epochs: Epochs, leases: ReadonlyMap<string, Lease>): boolean {
   return [...epochs].some(([name, epoch]) => (leases.get(name)?.epoch ?? epoch) !== epoch);
 }
 
 /** Returns the pod's deadline for the guard, or undefined if the pod uses none of `guardedVolumes`. */
-export function podDeadline(
+export function guardOrderFor(
   podUid: string,
   epochs: Epochs,
   leases: ReadonlyMap<string, Lease>,
@@ -74,6 +78,6 @@ export function podDeadline(
   return {
     podUid,
     epochs: formatEpochs(epochs),
-    until: isSuperseded(epochs, leases) ? "kill" : Math.min(...expiryTimes),
+    until: hasVolumeMoved(epochs, leases) ? "kill" : Math.min(...expiryTimes),
   };
 }

@@ -27,12 +27,12 @@ export interface ExpectedPod extends Workload {
  * The stages of a volume's move to the target node, in order of arrival. A "leaving" volume has not started to move
  * there yet.
  */
-const stages = { arrived: 0, moving: 1, leaving: 2 };
+const stages = { arrived: 0, moving: 1, notStarted: 2 };
 
 function stageOf({ holder, standby, state, requested }: ReplicaRecord, nodeName: string): number {
   if (holder === nodeName) return stages.arrived;
   const isMoving = (state === "Switching" || state === "Fencing") && (requested?.node ?? standby) === nodeName;
-  return isMoving ? stages.moving : stages.leaving;
+  return isMoving ? stages.moving : stages.notStarted;
 }
 
 /** Whether the standby will take over automatically, because the holder is cordoned or unreachable. */
@@ -71,7 +71,7 @@ export function expectedPods(
   const earlierVolumes = sortByArrival(volumes).filter(({ volume, record, stage, rank }) => {
     if (groupVolumes.some(({ metadata }) => metadata.name === volume.metadata.name)) return false;
     if (first !== undefined && rank >= first.rank) return false;
-    if (stage !== stages.leaving) return true;
+    if (stage !== stages.notStarted) return true;
     return record.holder === first?.record.holder && record.standby === nodeName && willStandbyTakeOver(record, nodes);
   });
   if (earlierVolumes.length === 0) return [];

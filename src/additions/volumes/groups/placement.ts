@@ -66,8 +66,8 @@ export class Placement {
       deployments: deployments.list(),
       statefulSets: statefulSets.list(),
     });
-    const host = { ...context, random: noRandom, log: warningLog(() => undefined), retry: () => undefined };
-    this.#plugins = plugins.map((create) => create(host));
+    const pluginContext = { ...context, random: noRandom, log: warningLog(() => undefined), retry: () => undefined };
+    this.#plugins = plugins.map((create) => create(pluginContext));
   }
 
   /** Returns why a workload could not run on the node, or undefined if all workloads could. */
@@ -92,7 +92,7 @@ export class Placement {
       (other) => !group.workloads.some(({ namespace, name }) => namespace === other.namespace && name === other.name),
     );
     const arrivingNames: string[] = [];
-    for (const workload of withoutReplaced(arrivingWorkloads)) {
+    for (const workload of withoutReplacedPods(arrivingWorkloads)) {
       const pod = this.#podFor(workload, workload.movingClaims);
       if (filterFailureReason(pod, target, otherNodes, this.#plugins) !== undefined) continue;
       target = withPod(target, pod);
@@ -105,7 +105,7 @@ export class Placement {
     const filterPlugins = this.#plugins.filter(({ name }) => !hasImageVolumes || name !== "ComposeImageVolumes");
     // Retry the workloads that do not fit after placing the others, because one workload may have a pod affinity to
     // another.
-    for (let unplaced = withoutReplaced(group.workloads); unplaced.length > 0; ) {
+    for (let unplaced = withoutReplacedPods(group.workloads); unplaced.length > 0; ) {
       const failed: { readonly workload: Workload; readonly reason: string }[] = [];
       for (const workload of unplaced) {
         const pod = this.#podFor(workload, claims);
@@ -155,7 +155,7 @@ export class Placement {
 }
 
 /** Drops terminating pods that already have a replacement, so that each workload is counted once. */
-function withoutReplaced<T extends Workload>(workloads: readonly T[]): T[] {
+function withoutReplacedPods<T extends Workload>(workloads: readonly T[]): T[] {
   const isTerminating = ({ pod }: Workload) => pod?.metadata.deletionTimestamp !== undefined;
   return workloads.filter(
     (one) =>

@@ -60,13 +60,13 @@ export function serveNodeHealth(handlers: OperationHandlers, { clock, pool, rest
 }
 
 async function poolHealth(pool: HealthSources["pool"]): Promise<NodeHealth> {
-  const retainedSnapshots: NodeHealth["kept"] = [];
-  if (!(await pool.isInitialized())) return { kept: retainedSnapshots };
-  const report: NodeHealth = { kept: retainedSnapshots };
+  const keptSnapshots: NodeHealth["kept"] = [];
+  if (!(await pool.isInitialized())) return { kept: keptSnapshots };
+  const report: NodeHealth = { kept: keptSnapshots };
   try {
     for (const volume of await pool.volumes())
       for (const { name } of await pool.snapshots(volume))
-        if (name.startsWith(snapshotPrefixes.kept)) retainedSnapshots.push({ volume, snapshot: name });
+        if (name.startsWith(snapshotPrefixes.kept)) keptSnapshots.push({ volume, snapshot: name });
     report.poolDamage = await pool.damage();
     report.nearlyFull = (await pool.budget()).volumes.filter(isVolumeNearlyFull);
     // The pool's image file grows on demand, so let it grow before reporting its free space.

@@ -68,7 +68,7 @@ export async function holdVolume(
 /** Throws 409 if `stopPods` would refuse to stop a pod. Use it to fail before a long preparation. */
 export async function checkStoppable(client: Client, volumeName: string, force = false): Promise<void> {
   const volume = await client.get(persistentVolumeKind, { name: volumeName });
-  rejectIfBlocked(volume, await podsOfVolume(client, volume), force);
+  throwIfNotStoppable(volume, await podsOfVolume(client, volume), force);
 }
 
 /**
@@ -112,7 +112,7 @@ export async function stopGroupPods(
     // A pod that is scheduled after this list is read cannot start, because its volume setup checks the hold.
     const volume = await client.get(persistentVolumeKind, { name: member.volumeName });
     const pods = await podsOfVolume(client, volume);
-    rejectIfBlocked(volume, pods, options.force ?? false);
+    throwIfNotStoppable(volume, pods, options.force ?? false);
     podsByMember.push({ ...member, pods: pods.filter(({ metadata }) => !seenPodUids.has(metadata.uid)) });
     for (const { metadata } of pods) seenPodUids.add(metadata.uid);
   }
@@ -143,10 +143,10 @@ export async function releaseHold({ client, clock }: Api, volumeName: string, op
   await updateHold(client, volumeName, (current) => void requireOwnHold(current));
 }
 
-function rejectIfBlocked({ metadata, spec }: Volume, pods: readonly Observed<Pod>[], force: boolean): void {
-  const [obstacle] = pods.flatMap((pod) => whyNotStoppable(pod, spec.claimRef?.name ?? "", force) ?? []);
-  if (obstacle !== undefined)
-    throw new StatusError(409, "VolumeInUse", `cannot stop the pods of volume "${metadata.name}": ${obstacle}`);
+function throwIfNotStoppable({ metadata, spec }: Volume, pods: readonly Observed<Pod>[], force: boolean): void {
+  const [reason] = pods.flatMap((pod) => whyNotStoppable(pod, spec.claimRef?.name ?? "", force) ?? []);
+  if (reason !== undefined)
+    throw new StatusError(409, "VolumeInUse", `cannot stop the pods of volume "${metadata.name}": ${reason}`);
 }
 
 async function savePods(client: Client, volumeName: string, pods: readonly Observed<Pod>[]): Promise<void> {

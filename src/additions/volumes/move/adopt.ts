@@ -13,7 +13,7 @@ import { localPathLocation } from "../../wherry_api/storage/local_path.ts";
 import type { VolumeCluster } from "../cluster.ts";
 import { whyNotPlaceable } from "../groups/placement.ts";
 import { checkStoppable, heldError, holdVolume, releaseHold } from "../hold/hold.ts";
-import { pinnedNodeOf, readGroup, rejection, requireNode, volumeArguments } from "./move_checks.ts";
+import { pinnedNodeOf, readGroup, rejectionError, requireNode, volumeArguments } from "./move_checks.ts";
 import { locationOf } from "./move_record.ts";
 import { inspectDirectory } from "./operations.ts";
 import { findNode, lastSegment, relocate } from "./relocate.ts";
@@ -44,14 +44,14 @@ export async function adoptDirectory(
   const volume = await client.get(persistentVolumeKind, { name: volumeName });
   const [oldNode, oldPath] = [nodeOfVolume(volume), volume.spec.local?.path];
   if (oldPath === undefined || volume.spec.volumeMode === "Block")
-    throw rejection(`volume "${volumeName}" is not a local directory, so it cannot adopt one`);
+    throw rejectionError(`volume "${volumeName}" is not a local directory, so it cannot adopt one`);
   const dockerVolume = imageVolumeOf(volume)?.dockerVolume;
   if (
     dockerVolume !== undefined &&
     options.path !== undefined &&
     !options.path.replace(/\/+$/, "").endsWith(`/${dockerVolume}/_data`)
   )
-    throw rejection(
+    throw rejectionError(
       `volume "${volumeName}" is the Docker volume ${dockerVolume}, so it can adopt only that volume's directory`,
     );
   const hold = holdOf(volume);
@@ -59,10 +59,10 @@ export async function adoptDirectory(
   await requireNode(client, nodeName);
   const path = await chooseDirectory(cluster, volume, oldPath, options);
   if (hold === undefined && oldNode === nodeName && oldPath === path) return path;
-  await checkUnshared(cluster, volumeName, nodeName, path);
+  await checkPathIsFree(cluster, volumeName, nodeName, path);
   const oldNodeObject = oldNode === undefined ? undefined : await findNode(client, oldNode);
   if (oldNodeObject?.status.conditions?.some(({ type, status }) => type === "Ready" && status === "Unknown"))
-    throw rejection(
+    throw rejectionError(
       `the volume's node "${oldNode}" is unreachable, and may still run its pods. If that node is powered off or was renamed, run "wherry delete node ${oldNode}" first`,
     );
 
@@ -116,12 +116,12 @@ async function checkGroup(cluster: VolumeCluster, volume: Volume, nodeName: stri
       item.volume && `wherry volume ${verb} ${volumeArguments(item.volume)} ${canMove ? "--to" : "--node"} ${nodeName}`;
     // Require the user to move the group first, because a move would be rejected after the adoption. A move needs this
     // volume's data at its recorded location, and an unused directory name on the target.
-    const isSplitting =
+    const shouldMoveGroupFirst =
       canMove &&
       locationOf(volume)?.nodeName === pinnedNode &&
       lastSegment(path) !== lastSegment(volume.spec.local?.path ?? "");
-    if (isSplitting && (await hasDirectory(cluster, volume)))
-      throw rejection(
+    if (shouldMoveGroupFirst && (await hasDirectory(cluster, volume)))
+      throw rejectionError(
         `${messagePrefix} on node "${pinnedNode}", so they could not start. First move all of them: ${command}`,
       );
     warnings.push(
@@ -147,14 +147,14 @@ async function chooseDirectory(
 ): Promise<string> {
   const path = requestedPath?.replace(/\/+$/, "");
   if (path !== undefined && (!/^(\/[^/]+)+$/.test(path) || /\/\.\.?(\/|$)/.test(path)))
-    throw rejection(`the path "${requestedPath}" must be absolute, below /, and without "." or ".."`);
+    throw rejectionError(`the path "${requestedPath}" must be absolute, below /, and without "." or ".."`);
   // For an undefined path, the node inspects the volume's default location in its storage directory.
   const candidates = path !== undefined ? [path] : localPathLocation(volume) ? [oldPath, undefined] : [oldPath];
   const inspections = await Promise.all(
     candidates.map((each) => caller.call(nodeName, inspectDirectory, { volumeName: volume.metadata.name, path: each })),
   );
   if (inspections.some(({ containsStorage }) => containsStorage))
-    throw rejection(
+    throw rejectionError(
       `${path ?? oldPath} contains all volumes of node "${nodeName}". Give the directory of this one volume`,
     );
   const pathsWith = (wanted: string) => [
@@ -162,15 +162,15 @@ async function chooseDirectory(
   ];
   const [[pathWithData, secondWithData], [emptyPath]] = [pathsWith("data"), pathsWith("empty")];
   if (secondWithData !== undefined)
-    throw rejection(`node "${nodeName}" has both ${pathWithData} and ${secondWithData}: choose one with --path`);
+    throw rejectionError(`node "${nodeName}" has both ${pathWithData} and ${secondWithData}: choose one with --path`);
   if (pathWithData !== undefined) return pathWithData;
   if (emptyPath !== undefined && allowEmpty) return emptyPath;
   if (emptyPath !== undefined)
-    throw rejection(
+    throw rejectionError(
       `${emptyPath} on node "${nodeName}" is empty. Check that its disk is mounted, or add --allow-empty to start without data`,
     );
   const triedPaths = [...new Set(inspections.map((inspection) => inspection.path))].join(" or ");
-  throw rejection(
+  throw rejectionError(
     `node "${nodeName}" has no directory ${triedPaths}. Give the directory that has the data with --path`,
   );
 }
@@ -179,14 +179,16 @@ async function chooseDirectory(
  * Throws if the path is in the volume trash, or overlaps the directory of another volume. Two volumes in one directory
  * would overwrite and delete each other's data.
  */
-async function checkUnshared({ client }: VolumeCluster, volumeName: string, nodeName: string, path: string) {
+async function checkPathIsFree({ client }: VolumeCluster, volumeName: string, nodeName: string, path: string) {
   if (path.split("/").includes(".trash"))
-    throw rejection(`${path} is in the trash, where it will expire. Use "wherry undelete", or move it elsewhere first`);
+    throw rejectionError(
+      `${path} is in the trash, where it will expire. Use "wherry undelete", or move it elsewhere first`,
+    );
   for (const other of (await client.listAll(persistentVolumeKind)).items) {
     const otherPath = other.spec.local?.path;
     if (other.metadata.name === volumeName || otherPath === undefined || nodeOfVolume(other) !== nodeName) continue;
     if (`${otherPath}/`.startsWith(`${path}/`) || path.startsWith(`${otherPath}/`))
-      throw rejection(
+      throw rejectionError(
         `${path} overlaps ${otherPath}, the directory of volume "${other.metadata.name}". Choose another`,
       );
   }

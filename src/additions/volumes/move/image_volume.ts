@@ -16,10 +16,10 @@ export const clusterLabel = labels.cluster;
  */
 export async function recordImageVolume(
   client: Client,
-  record: ImageVolume,
+  imageVolume: ImageVolume,
   volume: { readonly id: string; readonly hostPath: string },
 ): Promise<string> {
-  const persistentVolume = await createVolume(client, record, { ...volume, podUid: "" });
-  await ensureClaim(client, persistentVolume, record);
+  const persistentVolume = await createVolume(client, imageVolume, { ...volume, podUid: "" });
+  await ensureClaim(client, persistentVolume, imageVolume);
   return persistentVolume.spec.claimRef?.name ?? "";
 }

@@ -26,7 +26,7 @@ const errorOf = ({ run }: MoveFixture, work: Promise<unknown>) => run(work.then(
  * Expects that no operation holds the volume, that its data and pod are on `nodeName`, and that no other copy exists
  * outside the trash.
  */
-async function expectSettled(fixture: MoveFixture, nodeName: "n1" | "n2", data = "ledger") {
+async function expectVolumeOnlyOn(fixture: MoveFixture, nodeName: "n1" | "n2", data = "ledger") {
   const volume = await fixture.volume();
   expect(holdOf(volume)).toBeUndefined();
   const { path = "", nodeName: actual } = localPathLocation(volume) ?? {};
@@ -41,7 +41,7 @@ test("moves a volume with its latest writes, and re-creates its pod on the targe
       if (line.startsWith("stopping pod")) fixture.disks.n1.directories.set(fixture.path, "ledger and more");
     };
     expect(await fixture.run(moveVolume(fixture.cluster, fixture.name, "n2", { report }))).toBe(true);
-    await expectSettled(fixture, "n2", "ledger and more");
+    await expectVolumeOnlyOn(fixture, "n2", "ledger and more");
     expect(fixture.disks.n1.trash).toEqual(["ledger and more"]);
     expect(await fixture.run(moveVolume(fixture.cluster, fixture.name, "n2", noReports))).toBe(false);
     const { volumes } = await fixture.run(listVolumes(fixture.cluster, "default"));
@@ -60,7 +60,7 @@ test("a move re-creates a pod even if its spec fails a newer validation rule", a
     spec.hostAliases = [{ ip: "::ffff:192.0.2.1", hostnames: ["a"] }];
     await fixture.run(client.create(podKind, { metadata: dbPod, spec }, { restored: true }));
     expect(await fixture.run(moveVolume(fixture.cluster, fixture.name, "n2", noReports))).toBe(true);
-    await expectSettled(fixture, "n2");
+    await expectVolumeOnlyOn(fixture, "n2");
   });
 });
 
@@ -85,7 +85,7 @@ test.each(["finished", "cancelled"])("after a power cut at any step, a move can 
         await fixture.run(moveVolume(fixture.cluster, fixture.name, to, noReports));
         from = to;
       }
-      await expectSettled(fixture, from);
+      await expectVolumeOnlyOn(fixture, from);
     }
   });
 });
@@ -96,13 +96,13 @@ test("rolls back the move if the data stream is interrupted", async () => {
     expect(await errorOf(fixture, moveVolume(fixture.cluster, fixture.name, "n2", noReports))).toContain(
       "the stream was cut",
     );
-    await expectSettled(fixture, "n1");
+    await expectVolumeOnlyOn(fixture, "n1");
     const report = (line: string) =>
       line.startsWith("stopping pod") && fixture.nodes.truncateNextResponse("move-read", 7);
     expect(await errorOf(fixture, moveVolume(fixture.cluster, fixture.name, "n2", { report }))).toContain(
       "was cancelled",
     );
-    await expectSettled(fixture, "n1");
+    await expectVolumeOnlyOn(fixture, "n1");
   });
 });
 
@@ -137,7 +137,7 @@ test("a running pod with restartPolicy Never is stopped only with force", async 
       "must not run twice",
     );
     await fixture.run(moveVolume(fixture.cluster, fixture.name, "n2", { ...noReports, force: true }));
-    await expectSettled(fixture, "n2");
+    await expectVolumeOnlyOn(fixture, "n2");
   }, "Never");
 });
 

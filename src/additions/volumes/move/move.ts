@@ -26,7 +26,7 @@ import type { VolumeCluster } from "../cluster.ts";
 import { releaseGroup, takeGroupHold } from "../hold/group_hold.ts";
 import { checkStoppable, heldError, stopGroupPods, updateHold } from "../hold/hold.ts";
 import { cancelSwitchover, prepareStandby, switchOver } from "../replication/switchover.ts";
-import { checkDirectories, checkGroupFits, readGroup, rejection, volumeArguments } from "./move_checks.ts";
+import { checkDirectories, checkGroupFits, readGroup, rejectionError, volumeArguments } from "./move_checks.ts";
 import { locationOf, type MoveRecord, moveRecordOf } from "./move_record.ts";
 import { copyLive, copyRemainder, discardCopy } from "./operations.ts";
 import { relocate } from "./relocate.ts";
@@ -60,7 +60,7 @@ export async function moveVolume(
   const { report, force } = options;
   const { volume, group, members } = await readMembers(client, volumeName);
   if (!isReplicated(volume) && locationOf(volume) === undefined)
-    throw rejection(
+    throw rejectionError(
       `volume "${volumeName}" is neither a local-path nor a replicated volume. If it is a local volume that you created, copy its directory yourself and run "wherry volume adopt"`,
     );
   for (const member of members) {
@@ -83,14 +83,14 @@ export async function moveVolume(
   };
   if (alreadyHeld.length === 0 && unheldLocalVolumes.length + replicated.length === 0)
     return isReplicated(volume) && switchOver(cluster, volumeName, to, { force, onProgress: report });
-  const [interrupted] = alreadyHeld;
-  if (interrupted === undefined) await checkGroupFits(cluster, group, to);
-  else report(`continuing the interrupted move from ${interrupted.from} to ${to}`);
+  const [interruptedMove] = alreadyHeld;
+  if (interruptedMove === undefined) await checkGroupFits(cluster, group, to);
+  else report(`continuing the interrupted move from ${interruptedMove.from} to ${to}`);
   if (alreadyHeld.length + unheldLocalVolumes.length === 0) return switchOverReplicated().then(() => true);
 
   for (const member of [...unheldLocalVolumes, ...replicated]) {
     const { name, deletionTimestamp } = member.metadata;
-    if (deletionTimestamp !== undefined) throw rejection(`volume "${name}" is being deleted`);
+    if (deletionTimestamp !== undefined) throw rejectionError(`volume "${name}" is being deleted`);
     const hold = holdOf(member);
     if (hold !== undefined) throw heldError(name, hold);
     await checkStoppable(client, name, force);
@@ -101,7 +101,7 @@ export async function moveVolume(
     .map(({ spec, metadata }) => spec.claimRef?.name ?? metadata.name);
   if (otherClaims.length > 0) report(`also moving ${otherClaims.join(", ")}, which the same pods use`);
   // Send the full copy of the replicated volumes now, while the pods still run.
-  const [volumeNeedingStandby] = interrupted === undefined ? replicated : [];
+  const [volumeNeedingStandby] = interruptedMove === undefined ? replicated : [];
   if (volumeNeedingStandby !== undefined)
     await prepareStandby(cluster, volumeNeedingStandby.metadata.name, to, { onProgress: report });
   const attemptId = `${volume.metadata.resourceVersion}-${clock.now()}`;
@@ -114,7 +114,7 @@ export async function moveVolume(
   const sharedMoveFields = {
     to,
     volumes: members.map(({ metadata }) => metadata.name).join(","),
-    id: interrupted?.id ?? attemptId,
+    id: interruptedMove?.id ?? attemptId,
   };
   const newlyHeld = transfers.map(({ usedBytes: _, ...transfer }) => ({ ...transfer, ...sharedMoveFields }));
   await holdForMove(cluster, newlyHeld, `wherry volume move ${volumeArguments(volume)}`);
@@ -150,12 +150,12 @@ async function readMembers(client: Client, volumeName: string) {
   const names = new Set([volumeName, ...group.items.flatMap(({ volume }) => volume?.metadata.name ?? [])]);
   const { items } = await client.listAll(persistentVolumeKind);
   for (const other of items) {
-    const listed = moveRecordOf(other)?.volumes?.split(",") ?? [];
-    if (listed.some((name) => names.has(name))) for (const name of listed) names.add(name);
+    const namesInMove = moveRecordOf(other)?.volumes?.split(",") ?? [];
+    if (namesInMove.some((name) => names.has(name))) for (const name of namesInMove) names.add(name);
   }
   const members = items.filter(({ metadata }) => names.has(metadata.name));
   const volume = members.find(({ metadata }) => metadata.name === volumeName);
-  if (volume === undefined) throw rejection(`volume "${volumeName}" no longer exists`);
+  if (volume === undefined) throw rejectionError(`volume "${volumeName}" no longer exists`);
   return { volume, group, members };
 }
 
@@ -183,7 +183,7 @@ async function holdForMove(
     const currentLocation = locationOf(await cluster.client.get(persistentVolumeKind, { name: volumeName }));
     if (currentLocation?.nodeName === from && currentLocation.path === fromPath) continue;
     await releaseGroup(cluster, namesOf(moving), "move");
-    throw rejection(`another command relocated volume "${volumeName}" during the copy; run this command again`);
+    throw rejectionError(`another command relocated volume "${volumeName}" during the copy; run this command again`);
   }
 }
 
@@ -270,7 +270,7 @@ export async function cancelMove(cluster: VolumeCluster, volumeName: string, opt
   const isSwitched = (name: string) =>
     members.some((member) => member.metadata.name === name && (nodeOfVolume(member) ?? first.to) === first.to);
   const alreadyMovedError = () =>
-    rejection(
+    rejectionError(
       `volume "${volumeName}" is already on node "${first.to}": finish the move with "${members.map(holdOf).find(Boolean)?.finish}"`,
     );
   const plannedVolumeNames = first.volumes?.split(",") ?? namesOf(moving);
@@ -286,7 +286,7 @@ export async function cancelMove(cluster: VolumeCluster, volumeName: string, opt
     await updateHold(client, name, (hold, latest) => {
       const move = moveRecordOf(latest);
       if (hold === undefined || move === undefined)
-        throw rejection(`another command changed the hold on volume "${name}"`);
+        throw rejectionError(`another command changed the hold on volume "${name}"`);
       if (move.cancelled) return hold;
       if (name === ordered[0]?.volumeName && !isSwitched(name) && nodeOfVolume(latest) === move.to)
         throw alreadyMovedError();

@@ -26,7 +26,7 @@ type Volume = Observed<PersistentVolume>;
  */
 const reserveBytes = 200e6;
 
-export const rejection = (message: string): Error => new Error(message);
+export const rejectionError = (message: string): Error => new Error(message);
 
 /** Formats the volume as command-line arguments: "data -n shop", or "pv/NAME" if it has no claim. */
 export function volumeArguments({ metadata, spec: { claimRef }, status }: Volume): string {
@@ -35,7 +35,7 @@ export function volumeArguments({ metadata, spec: { claimRef }, status }: Volume
 
 export async function requireNode(client: Client, name: string): Promise<Observed<Node>> {
   const node = await findNode(client, name);
-  if (node === undefined) throw rejection(`there is no node "${name}"; "wherry get nodes" lists the nodes`);
+  if (node === undefined) throw rejectionError(`there is no node "${name}"; "wherry get nodes" lists the nodes`);
   return node;
 }
 
@@ -71,13 +71,17 @@ export async function checkGroupFits(
       volume === undefined
         ? "Turn it into a named volume or a claim first"
         : `Copy its directory, and run "wherry volume adopt ${volumeArguments(volume)} --node ${nodeName}" first`;
-    throw rejection(`the same pods also use ${title} on node "${pinnedNode}", which Wherry cannot move. ${advice}`);
+    throw rejectionError(
+      `the same pods also use ${title} on node "${pinnedNode}", which Wherry cannot move. ${advice}`,
+    );
   }
   if (group.workloads.length === 0) return;
   if (node.spec.unschedulable)
-    throw rejection(`node "${nodeName}" is cordoned, so no pod could start there: run "wherry uncordon ${nodeName}"`);
+    throw rejectionError(
+      `node "${nodeName}" is cordoned, so no pod could start there: run "wherry uncordon ${nodeName}"`,
+    );
   const reason = (await whyNotPlaceable(cluster, group, [nodeName])).get(nodeName);
-  if (reason !== undefined) throw rejection(`${reason}. Change that first, or choose another node`);
+  if (reason !== undefined) throw rejectionError(`${reason}. Change that first, or choose another node`);
 }
 
 /** One directory that a move must copy from the node `from` to the target node. */
@@ -110,19 +114,19 @@ export async function checkDirectories(
     ]);
     const usedBytes = sizes[volumeName];
     if (usedBytes === undefined)
-      throw rejection(
+      throw rejectionError(
         `the directory ${fromPath} is missing or unreadable on node "${from}". If the data is elsewhere, use "wherry volume adopt"`,
       );
     const isDockerVolume = imageVolumeOf(volume) !== undefined;
     if (target.state !== "missing" && !(isDockerVolume && target.state === "empty"))
-      throw rejection(
+      throw rejectionError(
         `${target.path} already exists on node "${to}". Rename it there, or use it as the volume's data with "wherry volume adopt"`,
       );
     const fileSystem = isDockerVolume ? "docker" : parentOf(target.path);
     const bytes = (neededBytes.get(fileSystem) ?? 0) + usedBytes;
     neededBytes.set(fileSystem, bytes);
     if (target.freeBytes < bytes + reserveBytes)
-      throw rejection(
+      throw rejectionError(
         `node "${to}" has ${formatBytes(target.freeBytes)} free for ${target.path}, but the move needs ` +
           `${formatBytes(bytes)} and a reserve of ${formatBytes(reserveBytes)}. Free some space there, or choose another node`,
       );

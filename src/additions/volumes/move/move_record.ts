@@ -32,9 +32,9 @@ export type MoveRecord = z.infer<typeof MoveRecord>;
 export function locationOf(
   volume: Observed<PersistentVolume>,
 ): { readonly nodeName: string; readonly path: string } | undefined {
-  const [image, path] = [imageVolumeOf(volume), volume.spec.local?.path];
-  if (image === undefined) return localPathLocation(volume);
-  return path?.endsWith(`/${image.dockerVolume}/_data`) ? { nodeName: image.node, path } : undefined;
+  const [imageVolume, path] = [imageVolumeOf(volume), volume.spec.local?.path];
+  if (imageVolume === undefined) return localPathLocation(volume);
+  return path?.endsWith(`/${imageVolume.dockerVolume}/_data`) ? { nodeName: imageVolume.node, path } : undefined;
 }
 
 export function moveRecordOf(volume: Observed<PersistentVolume>): MoveRecord | undefined {

@@ -181,7 +181,7 @@ export class NodeMoves {
   async *#read({ volumeName, id, part }: Attempt & { readonly part: DownloadPart }, signal: AbortSignal): Bytes {
     const copier = await this.#options.loadCopier();
     const path = await this.#sourcePath(volumeName);
-    const forget = () => {
+    const dropBaseline = () => {
       this.#baselines.get(volumeName)?.timer?.cancel();
       this.#baselines.delete(volumeName);
     };
@@ -189,15 +189,19 @@ export class NodeMoves {
     if (part === "live") {
       const baseline = await copier.recordBaseline(path, signal);
       yield* copier.archive(path, true, signal);
-      forget();
-      this.#baselines.set(volumeName, { id, baseline, timer: this.#options.clock.schedule(abandonAfterMs, forget) });
+      dropBaseline();
+      this.#baselines.set(volumeName, {
+        id,
+        baseline,
+        timer: this.#options.clock.schedule(abandonAfterMs, dropBaseline),
+      });
     } else if (part === "all") {
-      forget();
+      dropBaseline();
       yield* copier.archive(path, false, signal);
     } else if (existing?.id !== id) throw moveRejectedError("the source no longer has the state of the first pass");
     else if (part === "unchanged") yield* existing.baseline.listUnchanged(signal);
     else {
-      forget();
+      dropBaseline();
       yield* existing.baseline.archiveChanges(signal);
     }
   }

@@ -29,8 +29,8 @@ export function withLocation(volume: Volume, { nodeName, path }: Location) {
   const requirement = { key: "kubernetes.io/hostname", operator: "In", values: [nodeName] };
   copy.spec.nodeAffinity = { required: { nodeSelectorTerms: [{ matchExpressions: [requirement] }] } };
   copy.spec.local = { ...copy.spec.local, path };
-  const image = imageVolumeOf(volume);
-  const annotations = image && { [imageVolumeKey]: JSON.stringify({ ...image, node: nodeName }) };
+  const imageVolume = imageVolumeOf(volume);
+  const annotations = imageVolume && { [imageVolumeKey]: JSON.stringify({ ...imageVolume, node: nodeName }) };
   copy.metadata.annotations = { ...copy.metadata.annotations, ...annotations };
   const provisionedLocation = localPathLocation(volume);
   // The provisioner deletes only directories that have the name it generated. So if the directory's name changes, turn

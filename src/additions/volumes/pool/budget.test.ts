@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { defaultThresholdFlags } from "../../../node/eviction/settings.ts";
 import { parseThresholds, type ThresholdFlags } from "../../../node/eviction/thresholds.ts";
-import { type BudgetInput, diskFloorBytes, planBudget, planGrowth, planShrink } from "./budget.ts";
+import { type BudgetInput, minDiskFreeBytes, planBudget, planGrowth, planShrink } from "./budget.ts";
 import { planQuota } from "./quota.ts";
 
 const gibibyte = 2 ** 30;
@@ -36,9 +36,9 @@ test.each<[Partial<ThresholdFlags>, boolean, number]>([
   [{ hard: "memory.available<50%" }, true, 5],
 ])(
   "with the eviction flags %j and isImageFs %j, the pool image leaves %d GiB of its disk free",
-  (flags, isImageFs, floor) => {
-    expect(diskFloorBytes(budgetInput(2, 0, 50, flags, isImageFs).disk)).toBe(floor * gibibyte);
-    expect(planGrowth(budgetInput(2, 0, floor + 0.5, flags, isImageFs))).toBe(0.5 * gibibyte);
+  (flags, isImageFs, minFreeGibibytes) => {
+    expect(minDiskFreeBytes(budgetInput(2, 0, 50, flags, isImageFs).disk)).toBe(minFreeGibibytes * gibibyte);
+    expect(planGrowth(budgetInput(2, 0, minFreeGibibytes + 0.5, flags, isImageFs))).toBe(0.5 * gibibyte);
   },
 );
 

@@ -55,41 +55,41 @@ function evictionLimitsOf({ sizeBytes, thresholds, isImageFs }: ImageDisk) {
 }
 
 /** The space that the image file always leaves free on its disk. */
-export function diskFloorBytes(disk: ImageDisk): number {
+export function minDiskFreeBytes(disk: ImageDisk): number {
   const { evictionBytes, marginBytes } = evictionLimitsOf(disk);
   return evictionBytes + marginBytes;
 }
 
 export function growableBytes(disk: ImageDisk): number {
-  return Math.max(0, Math.floor((disk.availableBytes - diskFloorBytes(disk)) / mebibyte) * mebibyte);
+  return Math.max(0, Math.floor((disk.availableBytes - minDiskFreeBytes(disk)) / mebibyte) * mebibyte);
 }
 
 /**
  * Returns how many bytes must be freed on the disk to reach the eviction threshold plus a fraction (`marginShare`) of
  * the safety margin.
  */
-function diskDeficitBytes(disk: ImageDisk, marginShare: number): number {
+function diskDeficitBytes(disk: ImageDisk, marginFraction: number): number {
   const { evictionBytes, marginBytes } = evictionLimitsOf(disk);
-  return Math.max(0, evictionBytes + marginShare * marginBytes - disk.availableBytes);
+  return Math.max(0, evictionBytes + marginFraction * marginBytes - disk.availableBytes);
 }
 
 /** Below this fraction of the safety margin, an eviction is close, and the pool stops accepting copies. */
-const urgentMarginShare = 0.25;
+const urgentMarginFraction = 0.25;
 /** Below this fraction of the safety margin, the image file shrinks to give space back to the disk. */
-const shrinkMarginShare = 0.5;
+const shrinkMarginFraction = 0.5;
 
 const targetFreeBytes = ({ space, headroomBytes }: BudgetInput) =>
   Math.max(headroomBytes, (space.totalBytes - space.freeBytes) / 5);
 
 /** The free space that btrfs needs to relocate a chunk while volumes are being written. */
-const minFreeBytes = ({ space, headroomBytes }: BudgetInput) =>
+const minPoolFreeBytes = ({ space, headroomBytes }: BudgetInput) =>
   Math.max(headroomBytes / 4, Math.min(1.25 * headroomBytes, space.totalBytes / 8));
 
 /**
  * The gap between the reserve and the point at which the pool stops accepting copies. Without the gap, a copy that was
  * just received could be deleted again at once.
  */
-const copyMarginBytes = ({ space }: BudgetInput, reserveBytes: number) =>
+const copyHysteresisBytes = ({ space }: BudgetInput, reserveBytes: number) =>
   Math.max(Math.min(32 * mebibyte, space.totalBytes / 8), reserveBytes / 4);
 
 export function planBudget(input: BudgetInput): Budget {
@@ -104,17 +104,17 @@ export function planBudget(input: BudgetInput): Budget {
   // Cap the reserve, because volume sizes are only limits and may add up to more than the disk. The reserve just has to
   // absorb writes while copies are being deleted to free more space.
   const reserveBytes = Math.min(demandBytes, Math.max(headroomBytes, capacityBytes / 20), capacityBytes / 2);
-  const deficitBytes = disk === undefined ? 0 : diskDeficitBytes(disk, urgentMarginShare);
-  const unmetDeficitBytes = deficitBytes - Math.max(0, space.freeBytes - minFreeBytes(input));
+  const deficitBytes = disk === undefined ? 0 : diskDeficitBytes(disk, urgentMarginFraction);
+  const unmetDeficitBytes = deficitBytes - Math.max(0, space.freeBytes - minPoolFreeBytes(input));
   const nearlyFullBytes = Math.max(capacityBytes / 10, Math.min(headroomBytes, capacityBytes / 4));
   return {
     volumes,
     availableBytes,
     reserveBytes,
     availableForCopiesBytes:
-      deficitBytes > 0 ? 0 : Math.max(0, availableBytes - reserveBytes - copyMarginBytes(input, reserveBytes)),
+      deficitBytes > 0 ? 0 : Math.max(0, availableBytes - reserveBytes - copyHysteresisBytes(input, reserveBytes)),
     isLowOnSpace: availableBytes < reserveBytes || unmetDeficitBytes > 0,
-    minDeletableCopyBytes: Math.max(copyMarginBytes(input, 0) / 32, reserveBytes / 16, deficitBytes / 16),
+    minDeletableCopyBytes: Math.max(copyHysteresisBytes(input, 0) / 32, reserveBytes / 16, deficitBytes / 16),
     isNearlyFull: availableBytes + incomingBytes < nearlyFullBytes,
   };
 }
@@ -137,14 +137,15 @@ export function planShrink(input: BudgetInput): { bytes: number; isUrgent: boole
   if (disk === undefined) return undefined;
   const roundDownToMebibyte = (bytes: number) => Math.floor(bytes / mebibyte) * mebibyte;
   const surplusBytes = Math.min(space.freeBytes - 1.5 * targetFreeBytes(input), space.totalBytes - 2 * headroomBytes);
-  if (diskDeficitBytes(disk, shrinkMarginShare) === 0) {
+  if (diskDeficitBytes(disk, shrinkMarginFraction) === 0) {
     const isWorthwhile = surplusBytes >= Math.max(headroomBytes / 4, space.totalBytes / 10);
     return isWorthwhile ? { bytes: roundDownToMebibyte(surplusBytes), isUrgent: false } : undefined;
   }
   // Unless an eviction is close, keep enough free space in the pool for replication to continue.
   const { reserveBytes } = planBudget(input);
-  const isEvictionClose = diskDeficitBytes(disk, urgentMarginShare) > 0;
-  const keptBytes = minFreeBytes(input) + (isEvictionClose ? 0 : reserveBytes + copyMarginBytes(input, reserveBytes));
+  const isEvictionClose = diskDeficitBytes(disk, urgentMarginFraction) > 0;
+  const keptBytes =
+    minPoolFreeBytes(input) + (isEvictionClose ? 0 : reserveBytes + copyHysteresisBytes(input, reserveBytes));
   const bytes = Math.max(surplusBytes, Math.min(diskDeficitBytes(disk, 1), space.freeBytes - keptBytes));
   return bytes >= 16 * mebibyte ? { bytes: roundDownToMebibyte(bytes), isUrgent: true } : undefined;
 }
@@ -153,7 +154,7 @@ function describeSpace(input: BudgetInput): string {
   const { space, disk } = input;
   const free = `${formatBytes(space.freeBytes)} of ${formatBytes(space.totalBytes)} is free`;
   if (disk === undefined) return free;
-  const floor = `it leaves ${formatBytes(diskFloorBytes(disk))} of its disk free to prevent evictions`;
+  const floor = `it leaves ${formatBytes(minDiskFreeBytes(disk))} of its disk free to prevent evictions`;
   const growable = growableBytes(disk);
   return `${free}, and the image ${growable > 0 ? `can grow by only ${formatBytes(growable)}` : "cannot grow"} because ${floor}`;
 }

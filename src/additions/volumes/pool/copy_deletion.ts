@@ -34,7 +34,7 @@ interface Candidate {
 const minAgeMs = 30_000;
 
 /** Whether the volume is in a stable state: it is not changing nodes, and no conflict has been recorded. */
-const isSettled = ({ state, requested }: ReplicaRecord) =>
+const isStable = ({ state, requested }: ReplicaRecord) =>
   requested === undefined && ["Alone", "Copying", "Protected", "Behind"].includes(state);
 
 /** Deletes replication snapshots of at most one volume. Returns whether it deleted any. */
@@ -46,7 +46,7 @@ export async function deleteRedundantCopy(options: CopyDeletionOptions, minBytes
   for (const volume of await pool.volumes()) {
     const object = volumes.byKey(volume);
     const record = object && replicaRecordOf(object);
-    if (record === undefined || !isSettled(record)) continue;
+    if (record === undefined || !isStable(record)) continue;
     const candidate = await candidateOf(options, volume, record).catch(logFailure(volume));
     if (candidate !== undefined) candidates.push(candidate);
   }
@@ -105,7 +105,7 @@ async function deleteStandbyCopy(
   const reason = `node ${nodeName} has deleted its copy, because it has not enough space in the pool for its own volumes`;
   const markBehind = () =>
     changeRecord(client, volume, clock.now(), (current) => {
-      if (current.epoch !== record.epoch || !isSettled(current)) return undefined;
+      if (current.epoch !== record.epoch || !isStable(current)) return undefined;
       return current.standby === nodeName ? { ...current, state: "Behind", reason, copiedAt: undefined } : current;
     });
   // Set the replication state to Behind (the standby has no current copy) before deleting, so that no failover begins.

@@ -58,7 +58,7 @@ export function poolStoragePlugin(options: PoolStorageOptions): StoragePlugin {
     driver: replicatedDriver,
     async setUp({ name, pod, podDirectory, readOnly, persistent, signal }) {
       if (persistent === undefined) throw new VolumeError(name, `${replicatedDriver} needs a PersistentVolumeClaim`);
-      const isShared = await isLocalVolumeInUse(files, podsDir, name);
+      const isAlreadyInUse = await isLocalVolumeInUse(files, podsDir, name);
       const hadMarker = (await files.list(markersDir(podDirectory))).includes(name);
       // Create the pod's in-use marker before reading the volume's replication state. Because of this order, code that
       // changes the state and then finds no marker can be sure that every later pod sees the change. The local volume
@@ -75,7 +75,7 @@ export function poolStoragePlugin(options: PoolStorageOptions): StoragePlugin {
       // Default to OnRootMismatch, as local-path does. Databases refuse to start if their files become group-writable
       // on every start.
       const { fsGroupChangePolicy = "OnRootMismatch" } = pod.spec.securityContext ?? {};
-      if (fsGroup !== undefined && !readOnly && !isShared)
+      if (fsGroup !== undefined && !readOnly && !isAlreadyInUse)
         await files.applyFsGroup(pool.dataPath(name), fsGroup, fsGroupChangePolicy === "OnRootMismatch");
       return pool.dataPath(name);
     },

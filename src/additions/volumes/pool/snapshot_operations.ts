@@ -75,7 +75,7 @@ export const rollbackOperation: Operation<z.infer<typeof RollbackRequest>, { kep
 };
 
 /** Formats a time for use in a name, such as "20261226-161435", in UTC. */
-export const timeName = (ms: number): string =>
+export const timestampForName = (ms: number): string =>
   new Date(ms).toISOString().slice(0, 19).replace(/[-:]/g, "").replace("T", "-");
 
 /** Returns the first of `base`, `base-2`, `base-3` and so on that is not in `taken`. */
@@ -90,7 +90,7 @@ export function unusedName(base: string, taken: readonly string[]): string {
  * is stored atomically with the snapshot.
  */
 const setSuffix = /\.set-(\d{13})-(\d+)$/;
-const conflict = (message: string) => new StatusError(409, "Conflict", message);
+const conflictError = (message: string) => new StatusError(409, "Conflict", message);
 
 export interface SnapshotHandlerOptions extends GroupSnapshotEffects {
   readonly client: Client;
@@ -104,7 +104,7 @@ export function serveSnapshots(handlers: OperationHandlers, options: SnapshotHan
   const handle = <Request, Result>(operation: Operation<Request, Result>, run: (request: Request) => Promise<Result>) =>
     handlers.handle(operation, (request) =>
       run(request).catch((error: unknown) => {
-        throw error instanceof PoolError ? conflict(`on node ${nodeName}, ${error.message}`) : error;
+        throw error instanceof PoolError ? conflictError(`on node ${nodeName}, ${error.message}`) : error;
       }),
     );
   /** Converts a stored snapshot to the form that users see, without the internal prefix and set suffix in its name. */
@@ -122,7 +122,7 @@ export function serveSnapshots(handlers: OperationHandlers, options: SnapshotHan
   const requireMountableHere = async (name: string) => {
     const volume = await client.get(persistentVolumeKind, { name });
     const problem = whyNotMountable(replicaRecordOf(volume), nodeName);
-    if (problem !== undefined) throw conflict(`cannot use volume ${name} on node ${nodeName}: ${problem}`);
+    if (problem !== undefined) throw conflictError(`cannot use volume ${name} on node ${nodeName}: ${problem}`);
     return volume;
   };
 
@@ -134,13 +134,13 @@ export function serveSnapshots(handlers: OperationHandlers, options: SnapshotHan
     for (const volumeName of volumeNames) {
       const volume = await requireMountableHere(volumeName);
       const hold = volumeNames.length > 1 ? holdOf(volume) : undefined;
-      if (hold !== undefined) throw conflict(`the volumes may be from different times: ${describeHold(hold)}`);
+      if (hold !== undefined) throw conflictError(`the volumes may be from different times: ${describeHold(hold)}`);
       const claimPhrase = volumeNames.length > 1 ? ` of claim "${volume.spec.claimRef?.name}"` : "";
       if ((await storedName(volumeName, name)) !== undefined)
-        throw conflict(`snapshot "${name}"${claimPhrase} already exists: choose another name, or delete it first`);
+        throw conflictError(`snapshot "${name}"${claimPhrase} already exists: choose another name, or delete it first`);
       const nested = await pool.nestedSubvolumes(volumeName);
       if (nested.length > 0)
-        throw conflict(
+        throw conflictError(
           `a snapshot${claimPhrase} would lack the files in the btrfs subvolumes ${nested.join(", ")}: replace them with ordinary directories`,
         );
     }
@@ -148,7 +148,7 @@ export function serveSnapshots(handlers: OperationHandlers, options: SnapshotHan
     const suffix = (index: number) => (volumeNames.length > 1 ? `.set-${setId}-${index}` : "");
     const requests = volumeNames.map((volume, index) => ({ volume, name: `${userPrefix}${name}${suffix(index)}` }));
     const [first] = await snapshotTogether(options, requests);
-    if (first === undefined) throw conflict("no volume was named");
+    if (first === undefined) throw conflictError("no volume was named");
     return toVisible(volumeNames[0] ?? "", first);
   };
 
@@ -159,26 +159,27 @@ export function serveSnapshots(handlers: OperationHandlers, options: SnapshotHan
   handle(createSnapshotSetOperation, ({ volumeNames, name }) => create(volumeNames, name));
 
   handle(deleteSnapshotOperation, async ({ volumeName, name }) => {
-    const poolName = await storedName(volumeName, name);
-    if (poolName !== undefined) await pool.deleteSnapshot(volumeName, poolName);
+    const nameInPool = await storedName(volumeName, name);
+    if (nameInPool !== undefined) await pool.deleteSnapshot(volumeName, nameInPool);
     return {};
   });
 
   handle(rollbackOperation, async ({ volumeName, name, keepAs }) => {
     const volume = await requireMountableHere(volumeName);
     if (holdOf(volume)?.operation !== rollbackOperation.name || (await options.isInUse(volumeName)))
-      throw conflict(`cannot roll back volume ${volumeName}, because pods may be using it: run the command again`);
-    const poolName = await storedName(volumeName, name);
-    if (poolName === undefined) throw conflict(`node ${nodeName} has no snapshot "${name}" of volume ${volumeName}`);
+      throw conflictError(`cannot roll back volume ${volumeName}, because pods may be using it: run the command again`);
+    const nameInPool = await storedName(volumeName, name);
+    if (nameInPool === undefined)
+      throw conflictError(`node ${nodeName} has no snapshot "${name}" of volume ${volumeName}`);
     // An older Wherry CLI omits `keepAs`. Reject its request, because that CLI would not roll back the other volumes in
     // the set.
-    if (keepAs === undefined && setSuffix.test(poolName))
-      throw conflict(`snapshot "${name}" covers several volumes: roll it back with an upgraded wherry command`);
+    if (keepAs === undefined && setSuffix.test(nameInPool))
+      throw conflictError(`snapshot "${name}" covers several volumes: roll it back with an upgraded wherry command`);
     const keptAs = unusedName(
-      keepAs ?? `${keptPrefix}rollback-${timeName(clock.now())}`,
+      keepAs ?? `${keptPrefix}rollback-${timestampForName(clock.now())}`,
       (await pool.snapshots(volumeName)).map((snapshot) => snapshot.name),
     );
-    await pool.clone(volumeName, poolName, { keepAs: keptAs, limitBytes: capacityBytesOf(volume) });
+    await pool.clone(volumeName, nameInPool, { keepAs: keptAs, limitBytes: capacityBytesOf(volume) });
     return { keptAs };
   });
 }

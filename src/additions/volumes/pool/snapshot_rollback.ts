@@ -15,7 +15,7 @@ import type { HoldRequest, StopOptions } from "../hold/hold.ts";
 import { waitForReplacement } from "../replication/wait_for_round.ts";
 import { snapshotPrefixes } from "./pool.ts";
 import { type ClaimName, readSnapshotGroup, type SnapshotGroup, type SnapshotMember } from "./snapshot_group.ts";
-import { rollbackOperation, timeName, unusedName, type VisibleSnapshot } from "./snapshot_operations.ts";
+import { rollbackOperation, timestampForName, unusedName, type VisibleSnapshot } from "./snapshot_operations.ts";
 import { findSnapshots, membersWithSnapshot, snapshotsOn } from "./snapshots.ts";
 
 export interface RollbackOptions extends Pick<StopOptions, "force" | "report"> {
@@ -35,7 +35,7 @@ export interface Rollback {
 }
 
 const operation = rollbackOperation.name;
-const conflict = (message: string) => new StatusError(409, "Conflict", message);
+const conflictError = (message: string) => new StatusError(409, "Conflict", message);
 const namesOf = (members: readonly SnapshotMember[]) => members.map(({ volumeName }) => volumeName);
 
 /** Finds the volumes that still have the hold of an interrupted rollback, even if the workloads have changed since. */
@@ -66,14 +66,15 @@ export async function rollBack(
   const cancelCommand = `wherry volume rollback ${claim.name} --cancel -n ${claim.namespace}`;
   const { holder } = group.target.record;
   if (held.some((member) => !members.includes(member)))
-    throw conflict(
+    throw conflictError(
       `an interrupted rollback holds other volumes too: finish it with "${hold?.finish}", or run "${cancelCommand}"`,
     );
 
   const snapshotLists = await Promise.all(members.map(({ volumeName }) => snapshotsOn(cluster, holder, volumeName)));
   const usedNames = snapshotLists.flat().map((snapshot) => snapshot.name);
   const keepAs =
-    hold?.data?.keepAs ?? unusedName(`${snapshotPrefixes.kept}rollback-${timeName(cluster.clock.now())}`, usedNames);
+    hold?.data?.keepAs ??
+    unusedName(`${snapshotPrefixes.kept}rollback-${timestampForName(cluster.clock.now())}`, usedNames);
   const finishCommand = `wherry volume rollback ${claim.name} ${name} -n ${claim.namespace}${options.allowMixed ? " --allow-mixed" : ""}`;
   const reason = "it is being rolled back to a snapshot";
   // Reuse the hold of an interrupted rollback, even if that rollback used another snapshot, because the data of every
@@ -102,7 +103,7 @@ export async function rollBack(
     // If the node did not respond, it may still be replacing the data, so the pods must keep waiting.
     if (!(error instanceof StatusError && error.code < 500)) throw error;
     await undo(cluster, members, keepAs).catch((cause: unknown) => {
-      throw conflict(
+      throw conflictError(
         `${describeError(error)}. The volumes stay held, because ${describeError(cause)}. Run "${finishCommand}" or "${cancelCommand}"`,
       );
     });
@@ -124,7 +125,7 @@ async function chooseMembers(
   { allowMixed = false }: RollbackOptions,
 ): Promise<SnapshotMember[]> {
   const { holder } = target.record;
-  const rejection = (problem: string) => conflict(`cannot roll back claim "${claim.name}": ${problem}`);
+  const cannotRollBackError = (problem: string) => conflictError(`cannot roll back claim "${claim.name}": ${problem}`);
   const found = await findSnapshots(cluster, claim, name);
   const snapshot = found.find(({ nodeName }) => nodeName === holder);
   if (snapshot === undefined) {
@@ -132,12 +133,12 @@ async function chooseMembers(
       target.hold?.operation === operation
         ? `Run "wherry volume rollback ${claim.name} --cancel -n ${claim.namespace}", and move`
         : "Move";
-    throw rejection(
+    throw cannotRollBackError(
       `the snapshot is on node ${found[0]?.nodeName}, but node ${holder} holds the volume. ${advice} the volume there first`,
     );
   }
   const problem = [target, ...otherMembers].map(({ record }) => whyNotMountable(record, holder)).find(Boolean);
-  if (problem !== undefined) throw rejection(problem);
+  if (problem !== undefined) throw cannotRollBackError(problem);
   const membersInSet = await membersWithSnapshot(cluster, otherMembers, snapshot);
   const leftOutTitles = [
     ...otherMembers
@@ -146,13 +147,13 @@ async function chooseMembers(
     ...excludedTitles,
   ];
   if (leftOutTitles.length > 0 && !allowMixed)
-    throw rejection(
+    throw cannotRollBackError(
       `its pods also use ${leftOutTitles.join(" and ")}, without a snapshot of the same instant. They would start on data from different times, which can corrupt a database. Restore a backup instead, or add --allow-mixed`,
     );
   const volumesOutsideGroup = namespaceVolumes.filter((member) => member !== target && !otherMembers.includes(member));
   const [formerGroupMember] = allowMixed ? [] : await membersInSameSet(cluster, holder, volumesOutsideGroup, snapshot);
   if (formerGroupMember !== undefined)
-    throw rejection(
+    throw cannotRollBackError(
       `the snapshot was taken together with claim "${formerGroupMember.claimName}", but no workload uses both now, so that claim would keep its later data. Create the workload first, or add --allow-mixed`,
     );
   return [target, ...membersInSet];
@@ -196,7 +197,7 @@ export async function cancelRollback(cluster: VolumeCluster, claim: ClaimName): 
   const rolledBackMembers =
     keepAs === undefined ? [] : await membersWithSnapshot(cluster, releasedMembers, { name: keepAs });
   if (rolledBackMembers.length > 0)
-    throw conflict(`the rollback has replaced all volumes, so it cannot be cancelled: run "${hold.finish}"`);
+    throw conflictError(`the rollback has replaced all volumes, so it cannot be cancelled: run "${hold.finish}"`);
   await undo(cluster, held, keepAs);
   return true;
 }

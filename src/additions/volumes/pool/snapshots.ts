@@ -14,7 +14,7 @@ import {
   createSnapshotSetOperation,
   deleteSnapshotOperation,
   listSnapshotsOperation,
-  timeName,
+  timestampForName,
   type VisibleSnapshot,
 } from "./snapshot_operations.ts";
 
@@ -64,7 +64,7 @@ export async function snapshotsOn(
 export async function createSnapshot(
   cluster: VolumeCluster,
   claim: ClaimName,
-  name = timeName(cluster.clock.now()),
+  name = timestampForName(cluster.clock.now()),
 ): Promise<CreatedSnapshot> {
   const { target, otherMembers, excludedTitles } = await readSnapshotGroup(cluster.client, claim);
   const {

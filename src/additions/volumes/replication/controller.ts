@@ -52,12 +52,16 @@ export async function runReplicaController(options: ReplicaControllerOptions, si
   /** Created with the first replicated volume, so that nodes and workloads are not watched before then. */
   let observer: Observer | undefined;
 
-  const deletePods = async (cluster: Observer, member: Member) => {
-    for (const { metadata, spec } of cluster.podsOf(member)) {
+  const deletePods = async (clusterObserver: Observer, member: Member) => {
+    for (const { metadata, spec } of clusterObserver.podsOf(member)) {
       const nodeName = spec.nodeName || undefined;
       const isTerminating = metadata.deletionTimestamp !== undefined;
       const createdAtMs = Date.parse(metadata.creationTimestamp);
-      const action = planPod(member.record, { nodeName, createdAtMs, isTerminating }, cluster.isLost(nodeName ?? ""));
+      const action = planPod(
+        member.record,
+        { nodeName, createdAtMs, isTerminating },
+        clusterObserver.isLost(nodeName ?? ""),
+      );
       if (action === undefined) continue;
       const grace = action === "force" ? { gracePeriodSeconds: 0 } : {};
       await client.delete(podKind, metadata, { ...grace, preconditions: { uid: metadata.uid } }).catch((error) => {

@@ -36,7 +36,7 @@ import {
   syncCopy,
 } from "./operations.ts";
 import { isAddressedTo, Receiver } from "./receiver.ts";
-import { ensureEpochMarker, leaveStandby, removeIfEmpty, stepDown, takeOver } from "./role_changes.ts";
+import { ensureEpochMarker, removeFormerStandbyCopy, removeIfEmpty, stepDown, takeOver } from "./role_changes.ts";
 import { Sender } from "./sender.ts";
 import { copiesOf } from "./snapshot_names.ts";
 import { isBeingDeleted } from "./volume_pods.ts";
@@ -73,7 +73,7 @@ export class NodeReplicas {
    * The epoch in which each volume's record was last checked against the data on the other nodes. The epoch increases
    * whenever the holder changes.
    */
-  readonly #comparedEpochs = new Map<string, number>();
+  readonly #verifiedEpochs = new Map<string, number>();
 
   /** The caller must run the `volumes` informer. */
   constructor(context: NodeContext, volumes: Informer<PersistentVolume>, handlers: OperationHandlers) {
@@ -105,7 +105,7 @@ export class NodeReplicas {
       return null;
     });
     handlers.handle(poolVolumes, () => pool.volumes());
-    handlers.handle(syncCopy, (request, { signal }) => this.#sync(request, signal));
+    handlers.handle(syncCopy, (request, { signal }) => this.#receiveCopy(request, signal));
     handlers.handle(deleteCopy, ({ volume, snapshot }) => this.#deleteCopy(volume, snapshot));
     handlers.serve(copyStream, async ({ volume, snapshot, parent }, signal) =>
       pool.send(volume, snapshot, parent, signal),
@@ -165,14 +165,14 @@ export class NodeReplicas {
     const { client, nodeName, pool } = this.#context;
     const { name } = volume.metadata;
     const record = replicaRecordOf(volume);
-    if (record === undefined || this.#comparedEpochs.get(name) === record.epoch) return;
+    if (record === undefined || this.#verifiedEpochs.get(name) === record.epoch) return;
     const nodes = (await client.list(nodeKind)).items.map(({ metadata }) => metadata.name);
     const otherNodes = nodes.filter((other) => other !== nodeName);
     const statuses = await readCopyStatuses(this.#context, otherNodes, name, copyStatusTimeoutMs);
     for (const [node, state] of [...statuses, [nodeName, await this.#poolState(name)] as const]) {
       const disagreement = describeDisagreement(record, node, state);
       if (disagreement === undefined) continue;
-      await this.#recordConflict(name, (currentRecord) => describeDisagreement(currentRecord, node, state));
+      await this.#markConflict(name, (currentRecord) => describeDisagreement(currentRecord, node, state));
       throw new Error(`the copies of volume ${name} disagree: ${disagreement}`);
     }
     await ensureEpochMarker(this.#context, name, record.epoch);
@@ -182,10 +182,10 @@ export class NodeReplicas {
       ([node, { copies }]) => describeNewerCopy(localState, node, copies) ?? [],
     );
     if (newerCopyReason !== undefined) {
-      await this.#recordConflict(name, ({ epoch }) => (epoch === record.epoch ? newerCopyReason : undefined));
+      await this.#markConflict(name, ({ epoch }) => (epoch === record.epoch ? newerCopyReason : undefined));
       throw new Error(`the copies of volume ${name} disagree: ${newerCopyReason}`);
     }
-    this.#comparedEpochs.set(name, record.epoch);
+    this.#verifiedEpochs.set(name, record.epoch);
   }
 
   /**
@@ -235,7 +235,7 @@ export class NodeReplicas {
     return { ...status, stranded: { path, reason } };
   }
 
-  async #read(name: string): Promise<Volume | undefined> {
+  async #getVolume(name: string): Promise<Volume | undefined> {
     try {
       return await this.#context.client.get(persistentVolumeKind, { name });
     } catch (error) {
@@ -250,7 +250,7 @@ export class NodeReplicas {
     return { epoch: await pool.readEpoch(name), hasData: await pool.hasData(name), copies: await copiesOf(pool, name) };
   }
 
-  async #recordConflict(name: string, conflictReasonOf: (record: ReplicaRecord) => string | undefined): Promise<void> {
+  async #markConflict(name: string, conflictReasonOf: (record: ReplicaRecord) => string | undefined): Promise<void> {
     const { client, clock } = this.#context;
     await changeRecord(client, name, clock.now(), (record) => {
       const why = record.state === "Conflict" ? undefined : conflictReasonOf(record);
@@ -265,8 +265,8 @@ export class NodeReplicas {
     const cached = this.#volumes.get(undefined, name);
     if (cached === undefined) {
       this.#senders.delete(name);
-      this.#comparedEpochs.delete(name);
-      if ((await this.#read(name)) !== undefined) return undefined;
+      this.#verifiedEpochs.delete(name);
+      if ((await this.#getVolume(name)) !== undefined) return undefined;
       return (await trashIfDeleted(context, name)) ? undefined : deletedVolumePollMs;
     }
     const cachedRecord = memberOf(cached)?.record;
@@ -310,21 +310,21 @@ export class NodeReplicas {
    */
   async #changeRole(name: string, state: PoolState): Promise<number | undefined> {
     const context = this.#context;
-    const member = memberOf(await this.#read(name));
+    const member = memberOf(await this.#getVolume(name));
     if (member === undefined) return undefined;
     switch (planNode(member.record, context.nodeName, state)) {
       case "conflict":
-        await this.#recordConflict(name, (record) => describeDisagreement(record, context.nodeName, state));
+        await this.#markConflict(name, (record) => describeDisagreement(record, context.nodeName, state));
         return undefined;
       case "take over":
         // Skip the cross-node check in `beforeMount`, because the promotion has already done it, and the former holder
         // may be dead.
-        this.#comparedEpochs.set(name, member.record.epoch);
+        this.#verifiedEpochs.set(name, member.record.epoch);
         return (await takeOver(context, member)) ? undefined : takeOverPollMs;
       case "step down":
         return this.#stepDown(member);
       case "remove copies":
-        return (await leaveStandby(context, member)) ? undefined : retryMs;
+        return (await removeFormerStandbyCopy(context, member)) ? undefined : retryMs;
       default:
         return undefined;
     }
@@ -345,17 +345,17 @@ export class NodeReplicas {
     }
   }
 
-  #sync(request: SyncRequest, signal: AbortSignal): Promise<null> {
+  #receiveCopy(request: SyncRequest, signal: AbortSignal): Promise<null> {
     const { nodeName } = this.#context;
     return this.#runExclusive([request.volume], signal, async (taskSignal) => {
       // The cached record is enough to accept a copy, so replication continues while the cluster has no quorum.
       const accepts = (volume: Volume | undefined) =>
         volume !== undefined && !isBeingDeleted(volume) && isAddressedTo(nodeName, request, replicaRecordOf(volume));
-      if (!accepts(this.#volumes.get(undefined, request.volume)) && !accepts(await this.#read(request.volume))) {
+      if (!accepts(this.#volumes.get(undefined, request.volume)) && !accepts(await this.#getVolume(request.volume))) {
         const message = `node ${nodeName} is not the standby of node ${request.holder} in epoch ${request.epoch}`;
         throw new StatusError(409, "Conflict", message);
       }
-      const volume = this.#volumes.get(undefined, request.volume) ?? (await this.#read(request.volume));
+      const volume = this.#volumes.get(undefined, request.volume) ?? (await this.#getVolume(request.volume));
       await recoverUndeletedVolume(this.#context, volume);
       await this.#receiver.sync(request, memberOf(volume)?.record.state === "Fencing", taskSignal);
       return null;
@@ -367,7 +367,7 @@ export class NodeReplicas {
     const snapshots = await pool.snapshots(name);
     if (!snapshots.some((each) => each.name === snapshot))
       throw new StatusError(404, "NotFound", `node ${nodeName} has no snapshot ${snapshot} of volume ${name}`);
-    const volume = await this.#read(name);
+    const volume = await this.#getVolume(name);
     const isOrphan = volume === undefined && snapshot.startsWith(snapshotPrefixes.replication);
     if (!isOrphan && !snapshot.startsWith(snapshotPrefixes.kept))
       throw badRequest(`cannot delete ${snapshot}: only kept data and the copies of deleted volumes can be deleted`);

@@ -13,17 +13,17 @@ export interface NodeState {
   readonly isReady: boolean;
   readonly isCordoned: boolean;
   /** How long the node's Ready condition has been Unknown, by the leader's monotonic clock. Undefined otherwise. */
-  readonly lostForMs: number | undefined;
+  readonly readyUnknownForMs: number | undefined;
   /**
    * For a lost node, the time since it failed. Unlike `lostForMs`, this includes the time taken to detect the failure.
    */
-  readonly downForMs: number;
+  readonly sinceFailureMs: number;
   /** How long the node has been cordoned or not ready. */
   readonly unavailableForMs: number;
   /** Why the group's workloads cannot run on the node, if they cannot. Being cordoned or not ready does not count. */
-  readonly unfitReason: string | undefined;
+  readonly unschedulableReason: string | undefined;
   /** How long `unfitReason` has been set. */
-  readonly unfitForMs: number;
+  readonly unschedulableForMs: number;
 }
 
 export interface MemberState extends VolumeRecord {
@@ -50,7 +50,7 @@ export interface Observation {
   /** The cluster's nodes, with the best standby candidate first. */
   readonly nodes: readonly NodeState[];
   /** Whether the cluster has at least three voting members, so that it keeps quorum if the holder fails. */
-  readonly hasThreeVoters: boolean;
+  readonly toleratesServerFailure: boolean;
   /**
    * The results of the queries that earlier plans requested, by node and volume. "unreachable" if the node did not
    * respond.

@@ -33,7 +33,7 @@ export interface ObserverOptions {
   /** The informers must already be started. */
   readonly informers: Informers;
   isServer(nodeName: string): boolean;
-  hasThreeVoters(): boolean;
+  toleratesServerFailure(): boolean;
   /** Returns the longest time between a node's failure and its Ready condition becoming Unknown. */
   failureDetectionMs(nodeName: string): number;
 }
@@ -51,7 +51,7 @@ interface History {
    */
   readonly armedAtMs: number | undefined;
   /** For each node that cannot run the group's workloads, the time at which that started. */
-  readonly unfitSinceMs: Map<string, number>;
+  readonly unschedulableSinceMs: Map<string, number>;
 }
 
 const claimIndex = "replica claim";
@@ -64,8 +64,8 @@ export class Observer {
   readonly #placement: Placement;
   readonly #volumes: Informer<PersistentVolume>;
   readonly #histories = new Map<string, History>();
-  readonly #lostAtMs = new Map<string, number>();
-  readonly #unavailableAtMs = new Map<string, number>();
+  readonly #readyUnknownSinceMs = new Map<string, number>();
+  readonly #unavailableSinceMs = new Map<string, number>();
 
   /** Calls `enqueue` for each volume whose plan may have changed. */
   constructor(options: ObserverOptions, enqueue: (volume: Volume) => void) {
@@ -101,9 +101,9 @@ export class Observer {
     informers.of(podKind).addIndex(claimIndex, claimKeysOf);
     const nodeChanged = (node: Observed<Node>) => {
       const readyStatus = readyOf(node)?.status;
-      this.#trackSince(this.#lostAtMs, node.metadata.name, readyStatus === "Unknown");
+      this.#trackSince(this.#readyUnknownSinceMs, node.metadata.name, readyStatus === "Unknown");
       this.#trackSince(
-        this.#unavailableAtMs,
+        this.#unavailableSinceMs,
         node.metadata.name,
         readyStatus !== "True" || node.spec.unschedulable === true,
       );
@@ -143,7 +143,10 @@ export class Observer {
   }
 
   isLost(nodeName: string): boolean {
-    return this.#lostAtMs.has(nodeName) || this.#options.informers.of(nodeKind).get(undefined, nodeName) === undefined;
+    return (
+      this.#readyUnknownSinceMs.has(nodeName) ||
+      this.#options.informers.of(nodeKind).get(undefined, nodeName) === undefined
+    );
   }
 
   observe(group: ReplicaGroup): Omit<Observation, "statuses"> {
@@ -162,7 +165,7 @@ export class Observer {
         .toSorted((a, b) => rank(a) - rank(b) || a.metadata.name.localeCompare(b.metadata.name))
         .map((node) => this.#nodeState(node, group)),
       nowMs: clock.now(),
-      hasThreeVoters: this.#options.hasThreeVoters(),
+      toleratesServerFailure: this.#options.toleratesServerFailure(),
     };
   }
 
@@ -192,27 +195,28 @@ export class Observer {
     const { name } = node.metadata;
     const ready = readyOf(node);
     const [isServer, isReady] = [this.#options.isServer(name), ready?.status === "True"];
-    const unfitReason =
+    const unschedulableReason =
       isServer && isReady
         ? (whyPinned(group, name) ?? this.#placement.whyUnschedulable(group, name, { ignoreCordon: true }))
         : undefined;
     const histories = group.members.map((member) => this.#historyOf(member));
-    for (const { unfitSinceMs } of histories) this.#trackSince(unfitSinceMs, name, unfitReason !== undefined);
-    const lostForMs = this.#elapsed(this.#lostAtMs.get(name));
+    for (const { unschedulableSinceMs } of histories)
+      this.#trackSince(unschedulableSinceMs, name, unschedulableReason !== undefined);
+    const readyUnknownForMs = this.#elapsed(this.#readyUnknownSinceMs.get(name));
     // Also use the condition's timestamp, because this leader may have been elected after the node was lost.
     const nowMs = this.#options.clock.now();
-    const unknownForMs = Math.max(lostForMs ?? 0, nowMs - (timeMs(ready?.lastTransitionTime) ?? nowMs));
+    const conditionAgeMs = Math.max(readyUnknownForMs ?? 0, nowMs - (timeMs(ready?.lastTransitionTime) ?? nowMs));
     const armedForMs = histories.flatMap(({ armedAtMs }) => this.#elapsed(armedAtMs) ?? []);
     return {
       name,
       isServer,
       isReady,
       isCordoned: node.spec.unschedulable === true,
-      lostForMs,
-      downForMs: Math.min(unknownForMs + this.#options.failureDetectionMs(name), ...armedForMs),
-      unavailableForMs: this.#elapsed(this.#unavailableAtMs.get(name)) ?? 0,
-      unfitReason,
-      unfitForMs: this.#elapsed(histories[0]?.unfitSinceMs.get(name)) ?? 0,
+      readyUnknownForMs,
+      sinceFailureMs: Math.min(conditionAgeMs + this.#options.failureDetectionMs(name), ...armedForMs),
+      unavailableForMs: this.#elapsed(this.#unavailableSinceMs.get(name)) ?? 0,
+      unschedulableReason,
+      unschedulableForMs: this.#elapsed(histories[0]?.unschedulableSinceMs.get(name)) ?? 0,
     };
   }
 
@@ -226,7 +230,7 @@ export class Observer {
       changedAtMs: nowMs,
       isArmed: record.armed,
       armedAtMs: record.armed && oldHistory?.isArmed === false ? nowMs : oldHistory?.armedAtMs,
-      unfitSinceMs: oldHistory?.unfitSinceMs ?? new Map<string, number>(),
+      unschedulableSinceMs: oldHistory?.unschedulableSinceMs ?? new Map<string, number>(),
     };
     this.#histories.set(name, history);
     return history;

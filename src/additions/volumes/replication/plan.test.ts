@@ -27,13 +27,13 @@ const healthyNode = {
   isServer: true,
   isReady: true,
   isCordoned: false,
-  lostForMs: undefined,
+  readyUnknownForMs: undefined,
   unavailableForMs: 0,
-  downForMs: 0,
-  unfitReason: undefined,
-  unfitForMs: 0,
+  sinceFailureMs: 0,
+  unschedulableReason: undefined,
+  unschedulableForMs: 0,
 };
-const lostNode = { isReady: false, lostForMs: 0 };
+const lostNode = { isReady: false, readyUnknownForMs: 0 };
 type Nodes = Record<string, Partial<NodeState>>;
 
 type Overrides = Partial<Observation & MemberState> & { status?: CopyStatus };
@@ -56,7 +56,7 @@ function plannedRecords(records: Record<string, Partial<ReplicaRecord>>, nodes: 
     })),
     nowMs: 0,
     nodes: Object.entries({ a: {}, b: {}, ...nodes }).map(([name, state]) => ({ name, ...healthyNode, ...state })),
-    hasThreeVoters: true,
+    toleratesServerFailure: true,
     statuses: new Map(
       ["b", "c"].map((node) => [node, new Map(names.map((name) => [name, overrides.status ?? standbyStatus]))]),
     ),
@@ -71,8 +71,10 @@ const nextRecord = (record: Partial<ReplicaRecord>, nodes: Nodes, overrides: Ove
 
 test("fencing starts 30 s before failoverAfter, and the standby is promoted 30 s later", () => {
   const parameters = { failoverAfterMs: 60_000, maxLossMs: 60_000 };
-  expect(nextRecord({ copiedAt }, { a: { ...lostNode, lostForMs: 29_999 } }, { parameters })).toBeUndefined();
-  expect(nextRecord({ copiedAt }, { a: { ...lostNode, lostForMs: 30_000 } }, { parameters })?.state).toBe("Fencing");
+  expect(nextRecord({ copiedAt }, { a: { ...lostNode, readyUnknownForMs: 29_999 } }, { parameters })).toBeUndefined();
+  expect(nextRecord({ copiedAt }, { a: { ...lostNode, readyUnknownForMs: 30_000 } }, { parameters })?.state).toBe(
+    "Fencing",
+  );
   expect(nextRecord({ state: "Fencing" }, { a: lostNode }, { unchangedForMs: 29_999 })).toBeUndefined();
   const promoted = nextRecord({ state: "Fencing" }, { a: lostNode }, { unchangedForMs: 30_000 });
   expect(promoted).toMatchObject({ state: "Promoting", epoch: 2, holder: "b", armed: false });
@@ -90,10 +92,10 @@ test("failover requires an armed, Protected volume and a ready standby with a co
   expect(nextRecord({ state: "Fencing" }, { a: lostNode }, { unchangedForMs: 30_000, status })?.state).toBe("Behind");
 });
 
-test("reports why failover is blocked by a missing third vote or an unusable standby", () => {
+test("reports why failover is blocked by too few voting members or an unusable standby", () => {
   const cases: [Nodes, Partial<Observation>, string][] = [
-    [{}, { hasThreeVoters: false }, "witness"],
-    [{ b: { unfitReason: "a taint" } }, {}, "a taint"],
+    [{}, { toleratesServerFailure: false }, "witness"],
+    [{ b: { unschedulableReason: "a taint" } }, {}, "a taint"],
     [{ b: { isCordoned: true } }, {}, "wherry uncordon b"],
   ];
   for (const [nodes, overrides, reason] of cases) {
@@ -113,7 +115,7 @@ test("a volume leaves a cordoned node only if it is unused and its pods can run 
   const a = { isCordoned: true };
   expect(nextRecord({}, { a })).toBeUndefined();
   expect(nextRecord({}, { a }, { isInUse: false, isOnHold: true })).toBeUndefined();
-  expect(nextRecord({}, { a, b: { unfitReason: "a selector" } }, { isInUse: false })?.state).toBe("Protected");
+  expect(nextRecord({}, { a, b: { unschedulableReason: "a selector" } }, { isInUse: false })?.state).toBe("Protected");
   expect(nextRecord({}, { a }, { isInUse: false })?.state).toBe("Switching");
 });
 
@@ -159,22 +161,22 @@ test("rejects a StorageClass with an unknown parameter or an invalid duration", 
 test("does not fail over to a copy that is missing more than maxLoss of writes", () => {
   const status = { ...standbyStatus, ageMs: 100_000 };
   for (const state of ["Protected", "Fencing"] as const) {
-    const recordAfterSilence = (silentForMs: number, idleCopy?: string) =>
+    const recordAfterFailure = (sinceFailureMs: number, idleCopy?: string) =>
       nextRecord(
         { state, copiedAt, idleCopy },
-        { a: { ...lostNode, downForMs: silentForMs } },
+        { a: { ...lostNode, sinceFailureMs } },
         { status, unchangedForMs: 30_000 },
       );
     const nextState = state === "Protected" ? "Fencing" : "Promoting";
-    expect(recordAfterSilence(39_000)).toMatchObject({
+    expect(recordAfterFailure(39_000)).toMatchObject({
       state: "Behind",
       epoch: 1,
       reason: expect.stringContaining("maxLoss"),
     });
     expect([
-      recordAfterSilence(40_000)?.state,
-      recordAfterSilence(0, "copy-1-01")?.state,
-      recordAfterSilence(0, "other")?.state,
+      recordAfterFailure(40_000)?.state,
+      recordAfterFailure(0, "copy-1-01")?.state,
+      recordAfterFailure(0, "other")?.state,
     ]).toEqual([nextState, nextState, "Behind"]);
   }
 });

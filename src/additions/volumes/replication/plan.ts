@@ -27,12 +27,12 @@ export const replaceStandbyAfterMs = 10 * 60_000;
  * How long to wait before replacing a standby that is full, cannot store a copy or cannot run the pods. The delay
  * exists because such problems are often brief.
  */
-export const replaceUnfitAfterMs = 30_000;
+export const replaceUnusableAfterMs = 30_000;
 /** Standbys that had no space are tried again after this long. */
-const forgetFullAfterMs = 3_600_000;
+const retryFullNodeAfterMs = 3_600_000;
 
 const wait: Plan = { action: "wait" };
-const isFit = (node: NodeState | undefined) => isAvailable(node) && node?.unfitReason === undefined;
+const canRunWorkloads = (node: NodeState | undefined) => isAvailable(node) && node?.unschedulableReason === undefined;
 const withoutSwitching = (state: ReplicaRecord["state"]) => (state === "Switching" ? "Protected" : state);
 
 export function planGroup(observed: Observation): Plan {
@@ -65,7 +65,7 @@ function planForHolder(observation: HolderObservation): Plan {
     return planRecordUpdate(holderVolumes, (record) => isAffected(record) && fields) ?? wait;
   }
   const holder = nodeOf(observation, observation.holder);
-  if (holder === undefined || holder.lostForMs !== undefined) return planLostHolder(observation);
+  if (holder === undefined || holder.readyUnknownForMs !== undefined) return planLostHolder(observation);
   const cancelFencingPlan = planRecordUpdate(
     holderVolumes,
     ({ state }) => state === "Fencing" && { state: "Protected", reason: undefined },
@@ -96,7 +96,9 @@ function consolidationNodeOf(observed: Observation): string | undefined {
   if (members.some(({ record }) => (record.promotion?.kind ?? "switchover") !== "switchover")) return undefined;
   const movedAt = ({ record }: MemberState) => record.promotion?.at ?? "";
   return members
-    .filter(({ record }) => isFit(nodeOf(observed, record.holder)) && nodeOf(observed, record.holder)?.isServer)
+    .filter(
+      ({ record }) => canRunWorkloads(nodeOf(observed, record.holder)) && nodeOf(observed, record.holder)?.isServer,
+    )
     .toSorted((a, b) => Number(b.isInUse) - Number(a.isInUse) || movedAt(b).localeCompare(movedAt(a)))[0]?.record
     .holder;
 }
@@ -116,7 +118,7 @@ function planLiveHolder(observation: HolderObservation, holder: NodeState): Plan
   if (requested !== undefined) {
     const target = nodeOf(observation, requested.node);
     const isUsable = isAvailable(target) && target?.isServer && target !== holder;
-    const reason = isUsable ? target.unfitReason : `node ${requested.node} is not a ready, uncordoned server`;
+    const reason = isUsable ? target.unschedulableReason : `node ${requested.node} is not a ready, uncordoned server`;
     if (reason !== undefined) return reject(reason) ?? wait;
   }
   const consolidationNode =
@@ -130,12 +132,12 @@ function planLiveHolder(observation: HolderObservation, holder: NodeState): Plan
     if (problem !== undefined) return reject(problem) ?? wait;
   }
   const standbys = records.flatMap(({ standby }) => standby ?? []);
-  const standbyName = target ?? standbys.find((name) => isFit(nodeOf(observation, name))) ?? standbys[0];
+  const standbyName = target ?? standbys.find((name) => canRunWorkloads(nodeOf(observation, name))) ?? standbys[0];
   const standby = nodeOf(observation, standbyName);
 
   const shouldSwitch =
     (target !== undefined || isDrained) &&
-    isFit(standby) &&
+    canRunWorkloads(standby) &&
     !holderVolumes.some(({ isOnHold }) => isOnHold) &&
     records.every((record) => record.standby === standbyName && withoutSwitching(record.state) === "Protected");
   // When starting or cancelling a switchover, write the first volume's record before the others, because the holder
@@ -165,12 +167,14 @@ function msUntilReplacement(
   const memberWithoutSpace = holderVolumes.find(
     ({ record }) => record.state === "Behind" && record.noSpaceOn?.includes(standby.name),
   );
-  if (isFit(standby) && memberWithoutSpace === undefined) return undefined;
+  if (canRunWorkloads(standby) && memberWithoutSpace === undefined) return undefined;
   if (isDrained) return 0;
   if (!isAvailable(standby)) return replaceStandbyAfterMs - standby.unavailableForMs;
   return (
-    replaceUnfitAfterMs -
-    (memberWithoutSpace === undefined ? standby.unfitForMs : nowMs - Date.parse(memberWithoutSpace.record.since))
+    replaceUnusableAfterMs -
+    (memberWithoutSpace === undefined
+      ? standby.unschedulableForMs
+      : nowMs - Date.parse(memberWithoutSpace.record.since))
   );
 }
 
@@ -183,7 +187,7 @@ function planStandby(observation: HolderObservation, standby: NodeState | undefi
     hasStandby &&
     standby.isReady &&
     laggingMember &&
-    nowMs - Date.parse(laggingMember.record.since) >= replaceUnfitAfterMs
+    nowMs - Date.parse(laggingMember.record.since) >= replaceUnusableAfterMs
   ) {
     const statuses = statusesOn(observation, standby.name);
     if (statuses === undefined) return { action: "query", node: standby.name };
@@ -195,15 +199,15 @@ function planStandby(observation: HolderObservation, standby: NodeState | undefi
   if (forMs > 0) return { action: "wait", forMs };
 
   const fullNodes = holderVolumes.flatMap(({ record }) =>
-    nowMs - Date.parse(record.since) < forgetFullAfterMs ? (record.noSpaceOn ?? []) : [],
+    nowMs - Date.parse(record.since) < retryFullNodeAfterMs ? (record.noSpaceOn ?? []) : [],
   );
   const otherServers = nodes.filter((node) => node.isServer && node.name !== holder && node !== standby);
   const serversWithSpace = otherServers.filter(({ name }) => !hasStandby || !fullNodes.includes(name));
   // A copy on a node that cannot run the pods is better than no copy.
   const needsCopy = !hasStandby || !isUsable || fullNodes.includes(standby.name);
   const candidates = [
-    ...serversWithSpace.filter(isFit),
-    ...serversWithSpace.filter((node) => needsCopy && node.isReady && !isFit(node)),
+    ...serversWithSpace.filter(canRunWorkloads),
+    ...serversWithSpace.filter((node) => needsCopy && node.isReady && !canRunWorkloads(node)),
   ];
   let reason = "no other server is ready";
   for (const { name } of candidates) {

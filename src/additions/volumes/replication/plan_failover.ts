@@ -27,8 +27,8 @@ const wait: Plan = { action: "wait" };
  * armed (have automatic failover enabled).
  */
 function whyCannotFailOver(observation: HolderObservation): string | undefined {
-  const { members, holderVolumes, holder, hasThreeVoters } = observation;
-  if (!hasThreeVoters) return "the cluster has fewer than three votes; add a server or a witness";
+  const { members, holderVolumes, holder, toleratesServerFailure } = observation;
+  if (!toleratesServerFailure) return "the cluster has fewer than three votes; add a server or a witness";
   const withoutAutoFailover = members.filter(({ parameters }) => parameters.failoverAfterMs === undefined);
   if (withoutAutoFailover.length > 0)
     return `the same workload also uses ${titlesOf(withoutAutoFailover)}, whose class has no failoverAfter; its volumes fail over only together`;
@@ -42,7 +42,7 @@ function whyCannotFailOver(observation: HolderObservation): string | undefined {
     return `${titlesOf(holderVolumes)} have not been copied at one instant yet; if this persists, upgrade the holder and the standby`;
   const standby = nodeOf(observation, holderVolumes[0]?.record.standby);
   if (standby?.isCordoned) return `the standby is cordoned; run "wherry uncordon ${standby.name}"`;
-  return standby?.unfitReason;
+  return standby?.unschedulableReason;
 }
 
 export function planFailoverBlockedUpdate(observation: HolderObservation): Plan | undefined {
@@ -56,7 +56,7 @@ export function planLostHolder(observation: HolderObservation): Plan {
   const { holderVolumes, holder } = observation;
   const node = nodeOf(observation, holder);
   // A deleted Node may still be running, so it is fenced like an unreachable node.
-  const { lostForMs = 0, downForMs } = node ?? { lostForMs: Infinity, downForMs: Infinity };
+  const { readyUnknownForMs = 0, sinceFailureMs } = node ?? { readyUnknownForMs: Infinity, sinceFailureMs: Infinity };
   const cancelMovePlan = planRecordUpdate(
     holderVolumes,
     ({ state, requested }) =>
@@ -66,7 +66,7 @@ export function planLostHolder(observation: HolderObservation): Plan {
         reason: `node ${holder} was lost during the move`,
       },
   );
-  const preliminaryPlan = cancelMovePlan ?? planCopyTimeUpdate(observation, node?.downForMs ?? 0);
+  const preliminaryPlan = cancelMovePlan ?? planCopyTimeUpdate(observation, node?.sinceFailureMs ?? 0);
   if (preliminaryPlan !== undefined) return preliminaryPlan;
 
   const isFencing = holderVolumes.every(({ record }) => record.state === "Fencing");
@@ -80,18 +80,21 @@ export function planLostHolder(observation: HolderObservation): Plan {
     return planFailoverBlockedUpdate(observation) ?? wait;
   if (!isFencing) {
     const leftMs =
-      Math.max(...holderVolumes.map(({ parameters }) => parameters.failoverAfterMs ?? 0)) - fencingMs - lostForMs;
-    const clearObstaclePlan = planFailoverBlockedUpdate(observation);
-    if (clearObstaclePlan !== undefined || leftMs > 0) return clearObstaclePlan ?? { action: "wait", forMs: leftMs };
+      Math.max(...holderVolumes.map(({ parameters }) => parameters.failoverAfterMs ?? 0)) -
+      fencingMs -
+      readyUnknownForMs;
+    const clearBlockedReasonPlan = planFailoverBlockedUpdate(observation);
+    if (clearBlockedReasonPlan !== undefined || leftMs > 0)
+      return clearBlockedReasonPlan ?? { action: "wait", forMs: leftMs };
   }
-  return nodeOf(observation, standby)?.isReady ? planFailover(observation, standby, downForMs, isFencing) : wait;
+  return nodeOf(observation, standby)?.isReady ? planFailover(observation, standby, sinceFailureMs, isFencing) : wait;
 }
 
 /**
  * Records the time of the standby's copy. Regular copying does not write to the cluster store, so the time is recorded
  * only once the holder is lost.
  */
-function planCopyTimeUpdate(observation: HolderObservation, downForMs: number): Plan | undefined {
+function planCopyTimeUpdate(observation: HolderObservation, sinceFailureMs: number): Plan | undefined {
   const { holderVolumes, nowMs } = observation;
   const lacksCopyTime = ({ state, copiedAt }: ReplicaRecord) => state === "Protected" && copiedAt === undefined;
   const standby = holderVolumes.find(({ record }) => lacksCopyTime(record) && record.standby !== undefined)?.record
@@ -102,13 +105,18 @@ function planCopyTimeUpdate(observation: HolderObservation, downForMs: number): 
   const statuses = found === "unreachable" ? [] : found;
   return planRecordUpdate(holderVolumes, (record, member) => {
     const ageMs = newestRound(statuses)?.ageMs ?? statuses[holderVolumes.indexOf(member)]?.ageMs;
-    const copiedAt = formatTime(nowMs - (ageMs ?? member.parameters.maxLossMs + downForMs));
+    const copiedAt = formatTime(nowMs - (ageMs ?? member.parameters.maxLossMs + sinceFailureMs));
     return lacksCopyTime(record) && record.standby === standby && { copiedAt };
   });
 }
 
 /** Checks the standby's copy. Then starts fencing or, if fencing is complete, promotes the standby. */
-function planFailover(observation: HolderObservation, standby: string, downForMs: number, isFenced: boolean): Plan {
+function planFailover(
+  observation: HolderObservation,
+  standby: string,
+  sinceFailureMs: number,
+  isFencingComplete: boolean,
+): Plan {
   const { holderVolumes, holder, nowMs } = observation;
   const statuses = statusesOn(observation, standby);
   if (statuses === undefined) return { action: "query", node: standby };
@@ -129,14 +137,14 @@ function planFailover(observation: HolderObservation, standby: string, downForMs
   // If nothing was written since the copy, no data is lost, even if the copy's reported age is high after a restart of
   // the standby.
   const isIdle = holderVolumes.every(({ record }, index) => record.idleCopy === round.snapshots[index]);
-  const lossMs = isIdle ? 0 : round.ageMs - downForMs;
+  const lossMs = isIdle ? 0 : round.ageMs - sinceFailureMs;
   const maxLossMs = Math.min(...holderVolumes.map(({ parameters }) => parameters.maxLossMs));
   if (lossMs > maxLossMs)
     return markBehind(
       `the copy on node ${standby} may lack ${humanDuration(lossMs)} of writes, but maxLoss is ${humanDuration(maxLossMs)}. Start node ${holder}, or accept the loss with "wherry volume promote"`,
       formatTime(nowMs - round.ageMs),
     );
-  if (!isFenced)
+  if (!isFencingComplete)
     return (
       planRecordUpdate(holderVolumes, () => ({ state: "Fencing", reason: `node ${holder} is unreachable` })) ?? wait
     );
@@ -162,9 +170,13 @@ export function planRequestedPromotion(
   const movingVolumes = holderVolumes.filter((_, index) => sources[index] !== undefined);
   if (movingVolumes.length === 0 || !(allowMixed || (isOneInstant && holderVolumes.length === members.length))) {
     const reason = `node ${node} has no copy of ${titlesOf(members)}${members.length > 1 ? " from one instant" : ""}`;
-    const cancel = ({ state }: ReplicaRecord) => (state === "Fencing" ? "Behind" : state);
+    const stateAfterCancel = ({ state }: ReplicaRecord) => (state === "Fencing" ? "Behind" : state);
     return (
-      planRecordUpdate(holderVolumes, (record) => ({ state: cancel(record), requested: undefined, reason })) ?? wait
+      planRecordUpdate(holderVolumes, (record) => ({
+        state: stateAfterCancel(record),
+        requested: undefined,
+        reason,
+      })) ?? wait
     );
   }
 

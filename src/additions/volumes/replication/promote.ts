@@ -73,10 +73,10 @@ export async function preparePromotion(
   const { sources, isOneInstant } = sourcesOn(statuses, choice.snapshot);
   if (choice.snapshot !== undefined && sources[0]?.kind !== "kept")
     throw new Error(`node ${node} has no kept data named ${JSON.stringify(choice.snapshot)}; ${copiesHint}`);
-  const isIntact = membersOnHolder.every(
+  const holderHasAllData = membersOnHolder.every(
     ({ record }, index) => record.state !== "Conflict" && statusesByVolume[index]?.get(record.holder)?.hasData,
   );
-  if (choice.snapshot === undefined && isIntact)
+  if (choice.snapshot === undefined && holderHasAllData)
     throw new Error(
       node === record.holder
         ? `node ${node} already holds volume ${name}`

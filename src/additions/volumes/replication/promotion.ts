@@ -14,7 +14,7 @@ export interface VolumeRecord {
   readonly record: ReplicaRecord;
 }
 
-export interface Handover {
+export interface PromotionDetails {
   readonly kind: NonNullable<ReplicaRecord["promotion"]>["kind"];
   readonly nowMs: number;
   /** For each volume, the snapshot from which the new holder creates its writable data. */
@@ -28,7 +28,7 @@ export interface Handover {
 export function promotionRecords(
   members: readonly VolumeRecord[],
   holder: string,
-  { kind, nowMs, snapshots }: Handover,
+  { kind, nowMs, snapshots }: PromotionDetails,
 ): VolumeRecord[] {
   const [first, ...otherMembers] = members;
   if (first === undefined) return [];

@@ -88,8 +88,12 @@ async function installData(context: NodeContext, member: Member): Promise<boolea
   const source = snapshot ?? copies.findLast(({ isDamaged }) => !isDamaged)?.name;
   if (source === undefined) throw new Error(`it has no copy; see "wherry volume copies ${name}"`);
   if (hasData) await pruneAncestorCopies(context, name, undefined);
-  const point = parseCopyName(source);
-  await writeLineage(pool, name, point ? lineageAt(await readLineage(pool, name, copies), point) : { spans: [] });
+  const sourcePosition = parseCopyName(source);
+  await writeLineage(
+    pool,
+    name,
+    sourcePosition ? lineageAt(await readLineage(pool, name, copies), sourcePosition) : { spans: [] },
+  );
   await pool.clone(name, source, {
     keepAs: await keptSnapshotName(context, member),
     limitBytes: capacityBytesOf(volume),
@@ -167,7 +171,7 @@ export async function ensureEpochMarker({ pool, clock }: NodeContext, name: stri
 }
 
 /** Removes this former standby's copy. Returns false if the current holder or standby does not have the volume yet. */
-export async function leaveStandby(context: NodeContext, { name, record }: Member): Promise<boolean> {
+export async function removeFormerStandbyCopy(context: NodeContext, { name, record }: Member): Promise<boolean> {
   const [holder, standby] = await Promise.all(
     [record.holder, record.standby].map((node) => node && readCopyStatus(context, node, name).catch(() => undefined)),
   );

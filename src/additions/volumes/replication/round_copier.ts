@@ -11,10 +11,10 @@ import { type CopyStatus, syncCopy } from "./operations.ts";
 import { pruneCopies } from "./prune.ts";
 import { ensureEpochMarker } from "./role_changes.ts";
 import { newestRound } from "./rounds.ts";
-import { type Copy, copiesOf, copyName, roundOf } from "./snapshot_names.ts";
+import { type Copy, copiesOf, copyName, roundIdOf } from "./snapshot_names.ts";
 
 /** Thrown if the standby has data that the holder lacks. */
-export class OlderDataError extends Error {}
+export class StandbyIsNewerError extends Error {}
 
 export interface ConfirmedRound {
   /** The round's snapshots, one for each volume. Both nodes have them. */
@@ -122,7 +122,7 @@ export class RoundCopier {
     for (const [index, state] of states.entries()) {
       const standbyCopies: CopyStatus["copies"] = statuses[index]?.copies ?? [];
       const conflict = describeNewerCopy(state, this.#standby, standbyCopies);
-      if (conflict !== undefined) throw new OlderDataError(conflict);
+      if (conflict !== undefined) throw new StandbyIsNewerError(conflict);
       state.parent = state.localCopies.findLast(({ id }) => standbyCopies.some((copy) => copy.id === id));
       state.copyToRetain = (
         standbyCopies.findLast(({ name }) => completeRoundSnapshots.includes(name)) ?? standbyCopies[0]
@@ -136,8 +136,8 @@ export class RoundCopier {
     for (const { volume, epoch, localCopies, lineage } of this.#volumeStates) {
       const copy = localCopies.at(-1);
       if (copy?.epoch !== epoch || !descendsFrom(lineage, copy)) return undefined;
-      const round = roundOf(copy.name);
-      if (this.#volumeStates.length > 1 && (round === undefined || round !== roundOf((copies[0] ?? copy).name)))
+      const roundId = roundIdOf(copy.name);
+      if (this.#volumeStates.length > 1 && (roundId === undefined || roundId !== roundIdOf((copies[0] ?? copy).name)))
         return undefined;
       if (await this.#context.pool.hasChangedSince(volume, copy.name)) return undefined;
       copies.push(copy);
@@ -171,13 +171,13 @@ export class RoundCopier {
     if (copy === undefined) return;
     const { caller, clock, nodeName } = this.#context;
     const { volume, epoch, parent, lineage } = state;
-    const isIncrement = parent !== undefined && parent.id !== copy.id && state.rejectedIncrements < 2;
+    const isIncremental = parent !== undefined && parent.id !== copy.id && state.rejectedIncrements < 2;
     const request = {
       volume,
       epoch,
       holder: nodeName,
       snapshot: { name: copy.name, id: copy.id },
-      parent: isIncrement ? parent.name : undefined,
+      parent: isIncremental ? parent.name : undefined,
       ageMs: clock.monotonicMs() - atMs,
       lineage,
       // The last volume completes the round, so the standby need not retain its earlier copy.
@@ -186,7 +186,7 @@ export class RoundCopier {
     try {
       await caller.call(this.#standby, syncCopy, request, { signal });
     } catch (error) {
-      if (error instanceof StatusError && error.code === 422 && isIncrement) state.rejectedIncrements++;
+      if (error instanceof StatusError && error.code === 422 && isIncremental) state.rejectedIncrements++;
       throw error;
     }
     state.rejectedIncrements = 0;

@@ -3,7 +3,7 @@
  * volumes that the same pods use. Promotions and status reports both get the age of a copy from here.
  */
 import type { CopyStatus } from "./operations.ts";
-import { roundOf } from "./snapshot_names.ts";
+import { roundIdOf } from "./snapshot_names.ts";
 
 export interface Round {
   /** The snapshot names, one for each volume, in the order of the statuses. */
@@ -18,10 +18,12 @@ export interface Round {
 /** Returns the newest round for which a node has every volume's snapshot. `statuses` has one entry per volume. */
 export function newestRound(statuses: readonly Pick<CopyStatus, "copies" | "ageMs">[]): Round | undefined {
   for (const { name } of statuses[0]?.copies.toReversed() ?? []) {
-    const round = roundOf(name);
-    if (round === undefined && statuses.length > 1) continue;
+    const roundId = roundIdOf(name);
+    if (roundId === undefined && statuses.length > 1) continue;
     const roundCopies = statuses.flatMap(({ copies, ageMs: newestAgeMs }) => {
-      const copy = copies.findLast((each) => (round === undefined ? each.name === name : roundOf(each.name) === round));
+      const copy = copies.findLast((each) =>
+        roundId === undefined ? each.name === name : roundIdOf(each.name) === roundId,
+      );
       // An older Wherry release reports only the age of its newest copy.
       const ageMs = copy?.ageMs ?? (copy === copies.at(-1) ? newestAgeMs : undefined);
       return copy === undefined || ageMs === undefined ? [] : [{ name: copy.name, ageMs }];

@@ -20,7 +20,7 @@ import type { Member } from "./groups.ts";
 import type { NodeContext } from "./node_context.ts";
 import { withConflict } from "./node_plan.ts";
 import { promotionRecords, type VolumeRecord } from "./promotion.ts";
-import { type ConfirmedRound, OlderDataError, RoundCopier } from "./round_copier.ts";
+import { type ConfirmedRound, RoundCopier, StandbyIsNewerError } from "./round_copier.ts";
 import { copiesOf } from "./snapshot_names.ts";
 
 /**
@@ -50,8 +50,8 @@ export class Sender {
   readonly #copier: RoundCopier;
   readonly #maxLossMs: number;
   readonly #startedAtMs: number;
-  #dueAtMs = 0;
-  #failures = 0;
+  #nextRoundAtMs = 0;
+  #failedRounds = 0;
   #failedTransfers = 0;
   #isStandbyFull = false;
   #lastError = tooSlowReason;
@@ -88,7 +88,7 @@ export class Sender {
 
   /** Makes the next call to `step` start a round immediately. */
   startRoundSoon(): void {
-    this.#dueAtMs = 0;
+    this.#nextRoundAtMs = 0;
   }
 
   /** Starts a round or updates the records if either is due. Returns the delay until the next call. */
@@ -96,16 +96,15 @@ export class Sender {
     const { clock } = this.#context;
     const isSwitching = members.every(({ record }) => record.state === "Switching");
     const isFinalRound = isSwitching && (await this.#isUnused());
-    if (isFinalRound || clock.monotonicMs() >= this.#dueAtMs) await this.#attemptRound(members, isFinalRound, signal);
-    const isRecordedAsProtected = anyProtected(members) && !signal.aborted;
+    if (isFinalRound || clock.monotonicMs() >= this.#nextRoundAtMs)
+      await this.#attemptRound(members, isFinalRound, signal);
+    const isMarkedProtected = anyProtected(members) && !signal.aborted;
     const hasCopyTime = members.every(({ record }) => record.copiedAt !== undefined);
-    if (isRecordedAsProtected && this.#msUntilBehind() <= 0) await this.#recordBehind(this.#lastError);
-    else if (isRecordedAsProtected && !hasCopyTime && this.#msUntilStalled() <= 0) await this.#recordStall();
+    if (isMarkedProtected && this.#msUntilBehind() <= 0) await this.#markBehind(this.#lastError);
+    else if (isMarkedProtected && !hasCopyTime && this.#msUntilStalled() <= 0) await this.#markStalled();
     if (isSwitching) return stopPollMs;
-    const deadlines = isRecordedAsProtected
-      ? [this.#msUntilBehind(), this.#msUntilStalled()].filter((ms) => ms > 0)
-      : [];
-    return Math.max(1, Math.min(this.#dueAtMs - clock.monotonicMs(), ...deadlines));
+    const deadlines = isMarkedProtected ? [this.#msUntilBehind(), this.#msUntilStalled()].filter((ms) => ms > 0) : [];
+    return Math.max(1, Math.min(this.#nextRoundAtMs - clock.monotonicMs(), ...deadlines));
   }
 
   /**
@@ -137,15 +136,15 @@ export class Sender {
 
   async #attemptRound(members: readonly Member[], isFinalRound: boolean, signal: AbortSignal): Promise<void> {
     const { clock } = this.#context;
-    this.#dueAtMs = clock.monotonicMs() + copyIntervalMs;
+    this.#nextRoundAtMs = clock.monotonicMs() + copyIntervalMs;
     const scheduleStatusWrite = (delayMs: number, write: () => Promise<void>) =>
       clock.schedule(Math.max(delayMs, quickRetryMs), () => {
         // If Behind cannot be written, `isOverdue` makes the node stop renewing its lease.
         if (anyProtected(members)) write().catch(() => undefined);
       });
     const statusTimers = [
-      scheduleStatusWrite(this.#msUntilBehind(), () => this.#recordBehind(tooSlowReason)),
-      scheduleStatusWrite(this.#msUntilStalled(), () => this.#recordStall()),
+      scheduleStatusWrite(this.#msUntilBehind(), () => this.#markBehind(tooSlowReason)),
+      scheduleStatusWrite(this.#msUntilStalled(), () => this.#markStalled()),
     ];
     let round: ConfirmedRound;
     let nestedSubvolumeProblem: string | undefined;
@@ -158,10 +157,10 @@ export class Sender {
     } finally {
       for (const timer of statusTimers) timer.cancel();
     }
-    [this.#failures, this.#failedTransfers, this.#isStandbyFull, this.#lastError] = [0, 0, false, tooSlowReason];
-    if (nestedSubvolumeProblem !== undefined) return this.#recordBehind(nestedSubvolumeProblem, members);
+    [this.#failedRounds, this.#failedTransfers, this.#isStandbyFull, this.#lastError] = [0, 0, false, tooSlowReason];
+    if (nestedSubvolumeProblem !== undefined) return this.#markBehind(nestedSubvolumeProblem, members);
     if (this.#msUntilBehind() <= 0) return;
-    await (isFinalRound ? this.#handOver(round) : this.#recordProtected(members, round));
+    await (isFinalRound ? this.#handOver(round) : this.#markProtected(members, round));
   }
 
   async #nestedSubvolumeProblem(): Promise<string | undefined> {
@@ -178,8 +177,8 @@ export class Sender {
     const { clock, log } = this.#context;
     const volume = members.map(({ name }) => name).join(", ");
     this.#lastError = `cannot copy to node ${this.#standby}: ${describeError(error)}`;
-    if (this.#failures++ === 0) log.warn("cannot copy a volume", { volume, error: this.#lastError });
-    if (error instanceof OlderDataError) {
+    if (this.#failedRounds++ === 0) log.warn("cannot copy a volume", { volume, error: this.#lastError });
+    if (error instanceof StandbyIsNewerError) {
       await this.#updateRecords((record, { name }) => withConflict(record, name, error.message));
       return;
     }
@@ -188,14 +187,14 @@ export class Sender {
     this.#isStandbyFull = code === 507;
     // Retry the first failures quickly, because the standby often has not yet seen the replica record that makes it the
     // standby. Back off after failed transfers, which are expensive.
-    const retriesQuickly = this.#failures < 4 && !this.#isStandbyFull;
+    const retriesQuickly = this.#failedRounds < 4 && !this.#isStandbyFull;
     const doublings = Math.max(0, this.#failedTransfers - (this.#isStandbyFull ? 1 : 4));
     const retryMs = retriesQuickly ? quickRetryMs : copyIntervalMs * 2 ** doublings;
-    this.#dueAtMs = clock.monotonicMs() + Math.min(retryMs, longestRetryMs);
-    if (isFinalRound || (!anyProtected(members) && !retriesQuickly)) await this.#recordBehind(this.#lastError, members);
+    this.#nextRoundAtMs = clock.monotonicMs() + Math.min(retryMs, longestRetryMs);
+    if (isFinalRound || (!anyProtected(members) && !retriesQuickly)) await this.#markBehind(this.#lastError, members);
   }
 
-  async #recordProtected(members: readonly Member[], { copies }: ConfirmedRound): Promise<void> {
+  async #markProtected(members: readonly Member[], { copies }: ConfirmedRound): Promise<void> {
     const nowMs = this.#context.clock.now();
     const fieldsOf = ({ group }: ReplicaRecord, { volume }: Member, index: number) => {
       const copy = copies[index];
@@ -251,7 +250,7 @@ export class Sender {
   }
 
   /** Records the time of the last successful copy, for status reports. The volumes stay Protected. */
-  async #recordStall(): Promise<void> {
+  async #markStalled(): Promise<void> {
     const copiedAt = this.#confirmedAt();
     if (copiedAt === undefined) return;
     await this.#updateRecords((record) =>
@@ -259,14 +258,14 @@ export class Sender {
     );
   }
 
-  async #recordBehind(reason: string, cachedMembers?: readonly Member[]): Promise<void> {
+  async #markBehind(reason: string, cachedMembers?: readonly Member[]): Promise<void> {
     const { clock, pool } = this.#context;
     const isRecent = clock.monotonicMs() - this.#reasonWrittenAtMs < reasonIntervalMs;
     const isNewlyFull = ({ noSpaceOn = [] }: ReplicaRecord) =>
       this.#isStandbyFull && !noSpaceOn.includes(this.#standby);
-    const isRecorded = ({ record }: Member) =>
+    const isMarkedBehind = ({ record }: Member) =>
       record.state === "Behind" && !record.requested && !isNewlyFull(record) && (record.reason === reason || isRecent);
-    if (cachedMembers?.every(isRecorded)) return;
+    if (cachedMembers?.every(isMarkedBehind)) return;
     // Use the oldest local snapshot's time for the standby's copy, because that snapshot is deleted only after the
     // standby has confirmed a newer one.
     const [oldest] = await copiesOf(pool, this.#members[0]?.name ?? "").catch(() => []);

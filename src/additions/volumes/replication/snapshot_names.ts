@@ -21,7 +21,7 @@ export const copyName = (epoch: number, takenAtMs: number, isPartOfRound = false
   `${snapshotPrefixes.replication}${epoch}-${isPartOfRound ? "0" : ""}${Math.floor(takenAtMs)}`;
 
 /** Returns a value that is the same for all snapshots of one round, or undefined if the snapshot was taken alone. */
-export const roundOf = (name: string): string | undefined => /^copy-\d+-0(\d+)$/.exec(name)?.[1];
+export const roundIdOf = (name: string): string | undefined => /^copy-\d+-0(\d+)$/.exec(name)?.[1];
 
 export function parseCopyName(name: string): Pick<Copy, "epoch" | "takenAtMs"> | undefined {
   const match = /^copy-(\d+)-(\d+)$/.exec(name);

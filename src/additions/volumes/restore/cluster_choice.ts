@@ -81,7 +81,7 @@ export const titleOf = (pending: PendingVolume | PendingPath): string =>
   "volume" in pending ? `volume ${displayName(pending.volume)}` : pending.title;
 
 /** Returns a line for each volume and path that has saved data, with its size, time and backup. */
-export function describeOrigins({ volumes, paths }: Pick<ClusterPlan, "volumes" | "paths">): string[] {
+export function describeSourceBackups({ volumes, paths }: Pick<ClusterPlan, "volumes" | "paths">): string[] {
   return [...volumes, ...paths]
     .filter(({ snapshot }) => snapshot !== undefined)
     .map((each) => `  ${titleOf(each)}: ${formatBytes(each.bytes ?? 0)} from ${each.time} (${each.backup})`);

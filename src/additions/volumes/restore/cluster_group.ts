@@ -19,7 +19,7 @@ import { releaseHold, stopGroupPods, takeHold, updateHold } from "../hold/hold.t
 import { inspectDirectory } from "../move/operations.ts";
 import { locateTrash, markRestoredInTrash } from "../trash/operations.ts";
 import { titleOf } from "./cluster_choice.ts";
-import { findMisplacement } from "./cluster_node.ts";
+import { findPlacementProblem } from "./cluster_node.ts";
 import { type ClusterPlan, type PendingPath, type PendingVolume, successorOf, type Takeover } from "./cluster_plan.ts";
 import { noNodeFitsMessage } from "./group_node.ts";
 import { findMovedData, findNewerData, findTrashedData } from "./moved_data.ts";
@@ -34,13 +34,13 @@ import { applyRepin, planRepins } from "./repin.ts";
 import { restoreGroup, type StagedMember } from "./restore_group.ts";
 import {
   changeVolume,
+  createOrUpdateVolume,
   getIfExists,
   nextEpoch,
-  placeVolume,
-  publishVolume,
   type RestoreListener,
   restoreOperation,
   stageVolume,
+  withDirectoryOnNode,
 } from "./restore_volume.ts";
 import { clusterHoldData, holdPath, mountsPath, needsHold, pathCommand, volumeCommand } from "./takeover.ts";
 
@@ -157,17 +157,19 @@ export async function restorePendingGroup(context: GroupContext, group: PendingG
     for (const { pending, current } of volumes) found.push(await volumeMember(context, pending, current, node));
     return found;
   };
-  const isKept = ({ hasData, pending }: Member) => hasData && !context.hasCommitStarted(keyOf(pending));
+  const keepsExistingData = ({ hasData, pending }: Member) => hasData && !context.hasCommitStarted(keyOf(pending));
   const decidedNode = movedTo ?? (await nodeOfInterruptedRestore(context, group));
   const initialMembers = await membersOn(decidedNode ?? defaultNode);
   const mayChooseNode =
-    decidedNode === undefined && !initialMembers.some(isKept) && initialMembers.some(({ pending }) => pending.snapshot);
+    decidedNode === undefined &&
+    !initialMembers.some(keepsExistingData) &&
+    initialMembers.some(({ pending }) => pending.snapshot);
   const nodeName =
     decidedNode ?? (mayChooseNode ? await chooseNode(context, group, initialMembers, defaultNode) : defaultNode);
   const members = nodeName === (decidedNode ?? defaultNode) ? initialMembers : await membersOn(nodeName);
 
-  const kept = members.filter(isKept);
-  const toRestore = members.filter((member) => !isKept(member) && member.pending.snapshot !== undefined);
+  const kept = members.filter(keepsExistingData);
+  const toRestore = members.filter((member) => !keepsExistingData(member) && member.pending.snapshot !== undefined);
   // Run this check even if the host appears to be new: an uninstalled host looks new, but still has its volume data.
   await checkNewerData(context, members, nodeName);
   for (const member of kept) await member.adopt();
@@ -214,9 +216,9 @@ async function nodeOfInterruptedRestore(
 async function chooseNode(context: GroupContext, group: PendingGroup, members: readonly Member[], defaultNode: string) {
   const { plan, log } = context;
   const pending = members.map((member) => member.pending);
-  const misplacement = await findMisplacement(context, pending, defaultNode);
-  if (misplacement === undefined) return defaultNode;
-  const { reason, awaitedNode, alternativeNode } = misplacement;
+  const placementProblem = await findPlacementProblem(context, pending, defaultNode);
+  if (placementProblem === undefined) return defaultNode;
+  const { reason, awaitedNode, alternativeNode } = placementProblem;
   if (awaitedNode !== undefined)
     throw new NotReadyError(`${reason}, and node ${awaitedNode} may be about to become ready`);
   const items = pending.map(titleOf).join(", ");
@@ -249,13 +251,13 @@ async function checkNewerData(context: GroupContext, members: readonly Member[],
     if (volume === undefined || context.hasCommitStarted(keyOf(pending))) continue;
     // The user cannot choose the data by renaming a directory if the volume is replicated, or belongs to a Dockerfile's
     // VOLUME path.
-    const isManaged = isReplicated(volume) || imageVolumeOf(volume) !== undefined;
+    const hasManagedDirectory = isReplicated(volume) || imageVolumeOf(volume) !== undefined;
     const found = await findNewerData(context, volume, restoredVolumes);
     if (found.length === 0) continue;
     const [item, directories] = [titleOf(pending), found.join(", ")];
-    if (hasData || (isManaged && pending.snapshot === undefined))
+    if (hasData || (hasManagedDirectory && pending.snapshot === undefined))
       context.log.warn("another directory of this claim may be newer, and is not used", { item, directories });
-    else if (isManaged)
+    else if (hasManagedDirectory)
       problems.push(
         `${item} may have been re-created after the backup, with newer data in ${directories}. To use the backup, run: ${volumeCommand(context.plan.source, volume)}. To use that data, scale the workload to zero, run the same command, and replace the volume's files with it`,
       );
@@ -292,8 +294,11 @@ function ignoreOlderRelease(error: unknown): undefined {
 }
 
 /** Whether the item is in no backup, and stays on its original node, whose host survived. */
-const isUnsavedSurvivor = ({ snapshot, oldNode }: Member["pending"], { isSameHost }: Takeover, nodeName: string) =>
-  snapshot === undefined && isSameHost && nodeName === oldNode;
+const isUnsavedOnOriginalHost = (
+  { snapshot, oldNode }: Member["pending"],
+  { isSameHost }: Takeover,
+  nodeName: string,
+) => snapshot === undefined && isSameHost && nodeName === oldNode;
 
 /**
  * Throws while a pod that was created after the backup is still running. Such a pod is not in the API, but writes to
@@ -457,12 +462,12 @@ async function pathMember(context: GroupContext, pending: PendingPath, nodeName:
   const { id: itemId, namespace, path, excludes, keep, oldNode } = pending;
   const target = { nodeName, path };
   const scope = { path, excludes, keep: [...keep, ...(plan.repository ? [plan.repository.to] : [])] };
-  const isSurvivor = isUnsavedSurvivor(pending, takeover, nodeName);
+  const isUnsavedOriginal = isUnsavedOnOriginalHost(pending, takeover, nodeName);
   const { contains, exists } = await caller
     .call(nodeName, inspectHostPath, scope, { signal })
     .catch((error: unknown) => {
       // Ignore a rejected path (403) or an older Wherry release (501) if nothing would be written to the path anyway.
-      if (!(isSurvivor && error instanceof StatusError && [403, 501].includes(error.code))) throw error;
+      if (!(isUnsavedOriginal && error instanceof StatusError && [403, 501].includes(error.code))) throw error;
       return { contains: "nothing", exists: true };
     });
   const release = async () => {
@@ -472,7 +477,7 @@ async function pathMember(context: GroupContext, pending: PendingPath, nodeName:
   };
   return {
     pending,
-    hasData: contains === "data" || (isSurvivor && exists),
+    hasData: contains === "data" || (isUnsavedOriginal && exists),
     adopt: async () => undefined,
     async stage(source, listener) {
       const finishCommand = pathCommand(plan.source, pending);
@@ -499,9 +504,9 @@ async function volumeMember(context: GroupContext, pending: PendingVolume, curre
   const { client, caller, takeover, signal } = context;
   const { name } = current.metadata;
   const isDockerfileVolume = imageVolumeOf(pending.volume) !== undefined;
-  const isSurvivor = isUnsavedSurvivor(pending, takeover, nodeName);
-  const keepsLocation = isSurvivor || (nodeName === pending.oldNode && !isDockerfileVolume);
-  const volume = keepsLocation ? pending.volume : await placeVolume(context, pending.volume, nodeName);
+  const isUnsavedOriginal = isUnsavedOnOriginalHost(pending, takeover, nodeName);
+  const keepsLocation = isUnsavedOriginal || (nodeName === pending.oldNode && !isDockerfileVolume);
+  const volume = keepsLocation ? pending.volume : await withDirectoryOnNode(context, pending.volume, nodeName);
   const { contains, epoch: poolEpoch } = await caller.call(
     nodeName,
     inspectTarget,
@@ -511,19 +516,19 @@ async function volumeMember(context: GroupContext, pending: PendingVolume, curre
   const record = replicaRecordOf(current);
   const hold = holdOf(current);
   const path = volume.spec.local?.path;
-  const isEmptySurvivor =
-    isSurvivor &&
+  const isEmptyOriginal =
+    isUnsavedOriginal &&
     path !== undefined &&
     (await caller.call(nodeName, inspectDirectory, { volumeName: name, path }, { signal })).state === "empty";
   const member: Member = {
     pending,
     volume,
     // An older Wherry release set `pool` in the hold before it wrote the data, so that data may be incomplete.
-    hasData: isEmptySurvivor || (contains !== "nothing" && hold?.data?.pool !== nodeName),
+    hasData: isEmptyOriginal || (contains !== "nothing" && hold?.data?.pool !== nodeName),
     async adopt() {
       const request = { operation: restoreOperation, reason: "its directory is being adopted", finish: "wherry up" };
       await takeHold(context, name, { ...request, data: hold?.data ?? clusterHoldData });
-      if (record === undefined) await publishVolume(context, volume);
+      if (record === undefined) await createOrUpdateVolume(context, volume);
       else if (contains === "copies" || record.holder !== nodeName) await markConflict(context, name, nodeName);
     },
     async stage(source, listener) {

@@ -16,7 +16,7 @@ import type { PendingPath, PendingVolume } from "./cluster_plan.ts";
 import { readyNodes } from "./group_node.ts";
 
 /** Describes why a group's workloads cannot run on the intended node, and what the alternatives are. */
-export interface Misplacement {
+export interface PlacementProblem {
   /** Why the workloads cannot run on the node. */
   readonly reason: string;
   /** A node that may be about to rejoin the cluster. Its return could change the result. */
@@ -27,17 +27,17 @@ export interface Misplacement {
 
 const startupTaint = /^node\.kubernetes\.io\/(not-ready|unreachable)$/;
 /** How long surviving nodes may take to rejoin. The first start after a restore marks all other nodes unreachable. */
-const rejoinMs = 120_000;
+const rejoinTimeoutMs = 120_000;
 
 /**
  * Checks whether the workloads that use these volumes and paths can run on `intendedNode`. Returns undefined if they
  * can.
  */
-export async function findMisplacement(
+export async function findPlacementProblem(
   cluster: VolumeCluster,
   members: readonly (PendingVolume | PendingPath)[],
   intendedNode: string,
-): Promise<Misplacement | undefined> {
+): Promise<PlacementProblem | undefined> {
   const { client } = cluster;
   const volumes = members.flatMap((each) => ("volume" in each ? each.volume : []));
   const paths = members.flatMap((each) => ("volume" in each ? [] : each));
@@ -60,7 +60,7 @@ export async function findMisplacement(
   if (reason === undefined) return undefined;
   const alternativeNode = otherNodes.find((name) => !reasons.has(name));
   const isRecentStartupTaint = ({ key, timeAdded }: DeepReadonly<Taint>) =>
-    startupTaint.test(key) && cluster.clock.now() - (timeMs(timeAdded) ?? 0) < rejoinMs;
+    startupTaint.test(key) && cluster.clock.now() - (timeMs(timeAdded) ?? 0) < rejoinTimeoutMs;
   const awaitedNode = nodes.find(
     ({ metadata, spec }) =>
       (alternativeNode === undefined || metadata.name === intendedNode) && spec.taints?.some(isRecentStartupTaint),

@@ -18,12 +18,12 @@ import { isConsistent, type LabelledSnapshot, labelSnapshots, snapshotsOfBackup 
 export type Manifests = ReadonlyMap<string, DataManifest | BackupError>;
 
 /** The backup that a snapshot belongs to. `time` is RFC 3339. */
-export interface Origin {
+export interface SourceBackup {
   readonly backup: string;
   readonly time: string;
 }
 
-export interface ChosenSnapshot extends Origin {
+export interface ChosenSnapshot extends SourceBackup {
   readonly snapshot: LabelledSnapshot;
   /** The exclude patterns of the files that the snapshot omits. */
   readonly excludes: readonly string[];
@@ -73,7 +73,7 @@ export interface ContentsSource {
 }
 
 /** A snapshot, with what its backup's manifest says about it. */
-interface SavedSnapshot extends Origin {
+interface SavedSnapshot extends SourceBackup {
   readonly snapshot: LabelledSnapshot;
   readonly entry: ManifestItem | undefined;
 }
@@ -155,7 +155,7 @@ export class BackupContents {
    * Returns this backup's images. If an image is missing from this backup but `isUsed` accepts it, returns the newest
    * copy from an earlier backup.
    */
-  images(isUsed: (image: string) => boolean): (SavedImage & Origin)[] {
+  images(isUsed: (image: string) => boolean): (SavedImage & SourceBackup)[] {
     const images = this.#snapshots.flatMap(({ snapshot: { label, ...snapshot }, backup, time }) =>
       label.kind === "image" ? [{ snapshot, image: label.image, node: label.node, backup, time }] : [],
     );
@@ -322,7 +322,7 @@ export class BackupContents {
   }
 }
 
-const isFromBackup = (name: string) => (each: Origin) => each.backup === name;
+const isFromBackup = (name: string) => (each: SourceBackup) => each.backup === name;
 const olderDataWarning = (backup: string) =>
   `this backup does not have its data, so the older data of ${backup} is used`;
 

@@ -102,18 +102,18 @@ export function labelOf({ saved, live, claimName }: Member): string {
 export function slotFor(saved: Item, { namespace, items }: LiveState): string | undefined {
   const replicaOf = (id: string) => id.split("/").slice(0, 4).join("/");
   const replica = replicaOf(idIn(saved, namespace));
-  const [service, rank = "0"] = replica.split("#");
+  const [service, replicaIndex = "0"] = replica.split("#");
   const slots = items
     .filter(({ id }) => replicaOf(id).split("#")[0] === service)
     .flatMap(({ id, volume }) => {
       const slot = volume && imageVolumeOf(volume)?.slot;
-      return slot === undefined ? [] : [{ slot, isOwn: replicaOf(id) === replica }];
+      return slot === undefined ? [] : [{ slot, isSameReplica: replicaOf(id) === replica }];
     });
   const newest = slots
     .map(({ slot }) => slot)
     .sort()
     .at(-1);
   return (
-    slots.find(({ isOwn: isSameReplica }) => isSameReplica)?.slot ?? (newest && `${newest}-${rank.padStart(3, "0")}`)
+    slots.find(({ isSameReplica }) => isSameReplica)?.slot ?? (newest && `${newest}-${replicaIndex.padStart(3, "0")}`)
   );
 }

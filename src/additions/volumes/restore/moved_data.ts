@@ -48,11 +48,13 @@ export async function findNewerData(
   }
   if (found.length === 0) return [];
   const { items } = await client.listAll(persistentVolumeKind);
-  const owned = [...restoredVolumes, ...items].map(({ metadata, spec }) => spec.local?.path ?? poolPath(metadata.name));
+  const owned = [...restoredVolumes, ...items].map(
+    ({ metadata, spec }) => spec.local?.path ?? describePoolPath(metadata.name),
+  );
   return found.filter((each) => !owned.includes(each.path)).map((each) => `${each.path} on ${each.node}`);
 }
 
-const poolPath = (volumeName: string) => `the pool's volumes/${volumeName}/data`;
+const describePoolPath = (volumeName: string) => `the pool's volumes/${volumeName}/data`;
 
 async function candidatesOn({ caller, signal }: Context, node: string, volume: Volume): Promise<string[]> {
   const { namespace, name: claim } = volume.spec.claimRef ?? {};
@@ -61,13 +63,13 @@ async function candidatesOn({ caller, signal }: Context, node: string, volume: V
     const found: string[] = [];
     for (const name of await caller.call(node, poolVolumes, {}, { signal })) {
       const { contains } = await caller.call(node, inspectTarget, { target: { volume: name } }, { signal });
-      if (contains === "data") found.push(poolPath(name));
+      if (contains === "data") found.push(describePoolPath(name));
     }
     return found;
   }
-  const image = imageVolumeOf(volume);
-  if (image !== undefined && volume.spec.local !== undefined) {
-    const { project, service } = image;
+  const imageVolume = imageVolumeOf(volume);
+  if (imageVolume !== undefined && volume.spec.local !== undefined) {
+    const { project, service } = imageVolume;
     const directory = parentOf(parentOf(volume.spec.local.path));
     return caller.call(node, findServiceDirectories, { directory, namespace, project, service }, { signal });
   }
@@ -98,8 +100,10 @@ export async function findTrashedData(context: Context, { volume, snapshot }: Pe
  */
 function identityOf(volume: Volume): string {
   const { namespace, name } = volume.spec.claimRef ?? {};
-  const image = name ? imageVolumeOf(volume) : undefined;
-  return JSON.stringify(image ? [namespace, image.project, image.service, image.path] : [namespace, name]);
+  const imageVolume = name ? imageVolumeOf(volume) : undefined;
+  return JSON.stringify(
+    imageVolume ? [namespace, imageVolume.project, imageVolume.service, imageVolume.path] : [namespace, name],
+  );
 }
 
 /**

@@ -17,7 +17,7 @@ import type { AnyRecord } from "../../backup/restored_objects.ts";
 import { imageVolumeOf } from "../../wherry_api/storage/image_volumes.ts";
 import type { RestoreContext } from "./context.ts";
 import { getIfExists } from "./restore_volume.ts";
-import { type Claim, type ClaimPlan, locationOf, planRestoredClaim, type Volume } from "./restored_claims.ts";
+import { type Claim, type ClaimPlan, describeLocation, planRestoredClaim, type Volume } from "./restored_claims.ts";
 
 const bindTimeoutMs = 30_000;
 const pollMs = 250;
@@ -51,7 +51,7 @@ export async function readVolumeState(client: Client, namespace: string, { clust
 /**
  * Changes the plan so that the PVC waits instead of getting an empty volume, which could be mistaken for restored data.
  */
-function holdInsteadOfProvisioning(claim: Claim, plan: ClaimPlan): ClaimPlan {
+function waitInsteadOfProvisioning(claim: Claim, plan: ClaimPlan): ClaimPlan {
   const { volumeName } = claim.spec;
   if (plan.action !== "provision" || !volumeName) return plan;
   return {
@@ -86,7 +86,7 @@ export class VolumeRestore {
     for (const claim of claims) {
       const { name } = claim.metadata;
       const defaultPlan = planRestoredClaim(claim, state);
-      const plan = allowEmpty ? defaultPlan : holdInsteadOfProvisioning(claim, defaultPlan);
+      const plan = allowEmpty ? defaultPlan : waitInsteadOfProvisioning(claim, defaultPlan);
       const existingClaim = existing.find(({ metadata }) => metadata.name === name);
       if (existingClaim !== undefined && !isWaitingFor(existingClaim, plan)) continue;
       this.#plans.set(name, plan);
@@ -188,7 +188,7 @@ export class VolumeRestore {
         await warn(`${claim} is bound to its volume ${volume.metadata.name} again, with the data that it has now`);
       else
         await warn(
-          `${claim} is bound to its volume ${volume.metadata.name}, which was re-created from the backup: check that the data is still in ${locationOf(volume)}`,
+          `${claim} is bound to its volume ${volume.metadata.name}, which was re-created from the backup: check that the data is still in ${describeLocation(volume)}`,
         );
     }
     for (const volume of this.#existingVolumes) {
@@ -201,7 +201,7 @@ export class VolumeRestore {
         !metadata.deletionTimestamp
       )
         await warn(
-          `warning: the released volume ${metadata.name} (${locationOf(volume)}) holds data of an earlier claim ${spec.claimRef.name}, and was not rebound. If the backup has this claim, delete the current one and restore again`,
+          `warning: the released volume ${metadata.name} (${describeLocation(volume)}) holds data of an earlier claim ${spec.claimRef.name}, and was not rebound. If the backup has this claim, delete the current one and restore again`,
         );
     }
     return isComplete;

@@ -89,7 +89,7 @@ function createHost(changes: Partial<NodeRestoreOptions> = {}) {
   };
   const expectUntouched = () =>
     expect([read(directory), fs.readdirSync(dirname(directory))]).toEqual([liveFiles, ["pv"]]);
-  return { root, directory, trashed, claims, options, target, stage, restore, isUntouched: expectUntouched };
+  return { root, directory, trashed, claims, options, target, stage, restore, expectUntouched };
 }
 
 test.each([
@@ -189,21 +189,21 @@ test("a request for a path outside the volume is invalid", () => {
 test("leaves the volume unchanged if space is low, the volume is in use, or the node restarted", async () => {
   const full = createHost({ files: { ...realRestoreFiles, freeBytes: async () => 1e6 } });
   await expect(full.restore()).rejects.toThrow(/node n1 has 1.0 MB free in .*, and the restore needs 64 MB/);
-  full.isUntouched();
+  full.expectUntouched();
 
-  const { options, target, stage, isUntouched } = createHost({ isInUse: async () => true });
+  const { options, target, stage, expectUntouched } = createHost({ isInUse: async () => true });
   const node = new NodeRestore(options);
   const { stageId } = await stage(node);
   await expect(node.commit({ target, stageId, volume })).rejects.toThrow("is using volume pv");
   await expect(new NodeRestore(options).commit({ target, stageId, volume })).rejects.toThrow("was restarted");
   await node.discard(target, stageId);
-  isUntouched();
+  expectUntouched();
 });
 
 test("without restic, the error says how to install it", async () => {
-  const { restore, isUntouched } = createHost({ restic: realRestic({ executable: join(testRoot, "no-restic") }) });
+  const { restore, expectUntouched } = createHost({ restic: realRestic({ executable: join(testRoot, "no-restic") }) });
   await expect(restore()).rejects.toThrow("apt install restic");
-  isUntouched();
+  expectUntouched();
 });
 
 describe.skipIf(Bun.which("restic") === null)("from a repository (needs restic)", () => {
@@ -232,7 +232,7 @@ describe.skipIf(Bun.which("restic") === null)("from a repository (needs restic)"
 
   test("leaves the volume unchanged if the password is wrong or the snapshot is missing or damaged", async () => {
     const snapshot = await snapshotOfSource();
-    const { root, restore, isUntouched } = createHost({ restic });
+    const { root, restore, expectUntouched } = createHost({ restic });
     const copy = (password: string) => {
       const other = { to: root, password };
       fs.cpSync(repositoryLocation(repository), repositoryLocation(other), { recursive: true });
@@ -249,6 +249,6 @@ describe.skipIf(Bun.which("restic") === null)("from a repository (needs restic)"
     fs.chmodSync(pack, 0o600);
     fs.writeFileSync(pack, fs.readFileSync(pack).fill(7, 20, 30));
     await expect(restore({ repository: damaged, snapshot })).rejects.toThrow("is damaged");
-    isUntouched();
+    expectUntouched();
   });
 });

@@ -47,10 +47,10 @@ export const directoryName = ({ metadata, spec: { claimRef } }: Volume): string 
 export function withLocation(volume: Volume, nodeName: string, path: string): Volume {
   const { metadata, spec } = volume;
   const nodeSelectorTerms = [{ matchExpressions: [{ key: hostnameLabel, operator: "In", values: [nodeName] }] }];
-  const record = imageVolumeOf(volume);
+  const imageVolume = imageVolumeOf(volume);
   const annotations = {
     ...metadata.annotations,
-    ...(record && { [imageVolumeKey]: JSON.stringify({ ...record, node: nodeName }) }),
+    ...(imageVolume && { [imageVolumeKey]: JSON.stringify({ ...imageVolume, node: nodeName }) }),
   };
   return {
     ...volume,
@@ -76,15 +76,20 @@ export interface NewIdentity {
 /** Returns a new volume with the settings of a volume from a backup. The caller must still place it on a node. */
 export function withIdentity(old: Volume, identity: NewIdentity): Volume {
   const { volumeName, namespace, claimName, claimUid, isDetached, slot } = identity;
-  const record = imageVolumeOf(old);
-  const becomesOrdinary = record !== undefined && isDetached;
+  const imageVolume = imageVolumeOf(old);
+  const becomesOrdinary = imageVolume !== undefined && isDetached;
   const provisioner = becomesOrdinary
     ? localPathProvisioner
     : old.metadata.annotations?.[volumeAnnotations.provisionedBy];
   const annotations: Record<string, string> = provisioner ? { [volumeAnnotations.provisionedBy]: provisioner } : {};
-  if (record !== undefined && !becomesOrdinary) {
-    const dockerVolume = `wherry_${namespace}_${record.project}_${record.service}_${volumeName.slice(-12)}`;
-    annotations[imageVolumeKey] = JSON.stringify({ ...record, namespace, dockerVolume, slot: slot ?? record.slot });
+  if (imageVolume !== undefined && !becomesOrdinary) {
+    const dockerVolume = `wherry_${namespace}_${imageVolume.project}_${imageVolume.service}_${volumeName.slice(-12)}`;
+    annotations[imageVolumeKey] = JSON.stringify({
+      ...imageVolume,
+      namespace,
+      dockerVolume,
+      slot: slot ?? imageVolume.slot,
+    });
   }
   const claimRef = { apiVersion: "v1", kind: "PersistentVolumeClaim", namespace, name: claimName, uid: claimUid };
   return {

@@ -68,10 +68,10 @@ export function planGroup<T extends ChosenMember & { readonly presence: Presence
   const isIntact = ({ claimName, data, presence }: T) =>
     data === undefined || presence === "present" || (presence === "absent" && claimName === undefined && data.isEmpty);
   const isInUse = members.some(({ data, presence, live }) => data && (presence === "present" || live !== undefined));
-  const hasLostNothing = !inPlace && isInUse && members.every(isIntact);
+  const isGroupIntact = !inPlace && isInUse && members.every(isIntact);
   const actionOf = ({ data, presence }: T): PlannedMember["action"] => {
     if (data === undefined) return "none";
-    if (presence !== "present" && !hasLostNothing) return "create";
+    if (presence !== "present" && !isGroupIntact) return "create";
     return inPlace ? "replace" : "keep";
   };
   const planned = members.map((member) => ({ ...member, action: actionOf(member), warnings: [] as string[] }));

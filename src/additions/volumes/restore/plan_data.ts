@@ -29,7 +29,7 @@ import {
   memberNamed,
   slotFor,
 } from "./members.ts";
-import { placeholders } from "./paths/node_paths.ts";
+import { placeholderNames } from "./paths/node_paths.ts";
 import { inspectHostPath } from "./paths/operations.ts";
 import { pathHoldOf } from "./paths/path_hold.ts";
 import { inspectPath, type PathTarget, stagePath } from "./paths/restore_path.ts";
@@ -43,7 +43,7 @@ import {
   planGroup,
 } from "./plan.ts";
 import { prepareClaim } from "./restore_claim.ts";
-import { type DataRestore, dataOf, type SavedNamespace } from "./restore_data.ts";
+import { chooseSnapshotFor, type DataRestore, type SavedNamespace } from "./restore_data.ts";
 import type { StagedMember } from "./restore_group.ts";
 import { getIfExists, type RestoreListener, restoreHoldOf } from "./restore_volume.ts";
 import { formerConsumerOf } from "./unused_data.ts";
@@ -190,7 +190,7 @@ async function chooseForClaim(
   const members: ChosenMember[] = !isRestoredAlone
     ? chooseData(group, saved.contents)
     : [
-        allowMixed ? standalone : { ...standalone, data: dataOf(saved, requestedMember.saved) },
+        allowMixed ? standalone : { ...standalone, data: chooseSnapshotFor(saved, requestedMember.saved) },
         ...group.filter((member) => member !== target && member.live).map(({ saved: _, ...member }) => member),
       ];
   const result = members.find(({ saved: item }) => item === requestedMember.saved);
@@ -213,15 +213,19 @@ async function prepareGroup(
   otherCluster: string | undefined,
 ): Promise<ReadyMember[]> {
   const { request, live, nodes } = planning;
-  const hasData = members.some(({ data }) => data !== undefined);
-  const { node, warning, rejection }: GroupNode = hasData
+  const backupHasData = members.some(({ data }) => data !== undefined);
+  const { node, warning, rejection }: GroupNode = backupHasData
     ? await nodes.chooseForGroup(members, live.namespace)
     : { node: "" };
   const inspectedMembers: (ChosenMember & { readonly nodeName: string; readonly presence: Presence })[] = [];
   for (const chosen of members) {
     const nodeName = nodes.fixedNodeOf(chosen) ?? node;
     const member = await withEmptinessChecked(planning, chosen, nodeName);
-    inspectedMembers.push({ ...member, nodeName, presence: await presenceOf(planning, member, nodeName, hasData) });
+    inspectedMembers.push({
+      ...member,
+      nodeName,
+      presence: await presenceOf(planning, member, nodeName, backupHasData),
+    });
   }
   const readyMembers: ReadyMember[] = [];
   let placementWarning = warning;
@@ -265,7 +269,7 @@ async function withEmptinessChecked(
   const isEmpty = entries.every(({ path: name, type }) =>
     name === ""
       ? type === "dir"
-      : placeholders.includes(name) || keep.some((inner) => isWithin(inner, `${path}/${name}`)),
+      : placeholderNames.includes(name) || keep.some((inner) => isWithin(inner, `${path}/${name}`)),
   );
   return { ...member, data: { ...data, isEmpty } };
 }
@@ -313,14 +317,14 @@ async function presenceOf(
   planning: PlanningContext,
   member: ChosenMember,
   nodeName: string,
-  hasData: boolean,
+  backupHasData: boolean,
 ): Promise<Presence> {
   const { context, request, claims } = planning;
   const { saved, claim, claimName, data, missing } = member;
   if (claimName === undefined) {
     if (data === undefined && (missing?.isIntentional !== false || saved?.node === undefined)) return "present";
-    if (!hasData && member.live !== undefined) return "present";
-    if (!hasData && planning.nodes.fixedNodeOf(member) === undefined) return "absent";
+    if (!backupHasData && member.live !== undefined) return "present";
+    if (!backupHasData && planning.nodes.fixedNodeOf(member) === undefined) return "absent";
     const target = pathTarget(planning, member, nodeName);
     const { path, excludes, keep } = target;
     const { contains } = await context.caller.call(nodeName, inspectHostPath, { path, excludes, keep });
@@ -333,7 +337,7 @@ async function presenceOf(
     if (hold.data?.isNew === undefined) throw new BackupError(describePathHold(hold));
     return "unfinished";
   }
-  if (!hasData) return "absent";
+  if (!backupHasData) return "absent";
   const volume = member.live?.volume;
   const hold = volume && holdOf(volume);
   const restoreHold = volume && restoreHoldOf(volume);
@@ -382,14 +386,14 @@ const prepareVolume: Prepare = async ({ context, data: { repository }, request, 
  * restart.
  */
 function checkServiceStopped(saved: Item, { namespace, input }: PlanningContext["live"]): void {
-  const record = saved.volume && imageVolumeOf(saved.volume);
-  if (record === undefined || idIn(saved, namespace).includes(`/${record.service}#`)) return;
+  const imageVolume = saved.volume && imageVolumeOf(saved.volume);
+  if (imageVolume === undefined || idIn(saved, namespace).includes(`/${imageVolume.service}#`)) return;
   const isRunning = input.pods?.some(
-    (pod) => pod.status.phase === "Running" && isSameService(composeServiceOf(pod), { ...record, namespace }),
+    (pod) => pod.status.phase === "Running" && isSameService(composeServiceOf(pod), { ...imageVolume, namespace }),
   );
   if (isRunning)
     throw new BackupError(
-      `the service ${record.service} is running, but has no claim for ${record.path}, so nothing was restored. Stop it first: wherry scale deployment/${record.service} -n ${namespace} --replicas 0`,
+      `the service ${imageVolume.service} is running, but has no claim for ${imageVolume.path}, so nothing was restored. Stop it first: wherry scale deployment/${imageVolume.service} -n ${namespace} --replicas 0`,
     );
 }
 

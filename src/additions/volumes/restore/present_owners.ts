@@ -115,7 +115,7 @@ async function describeHostConflicts(client: Client, namespace: string): Promise
   const namespaceIngresses = ingresses.get(namespace);
   if (namespaceIngresses === undefined) return [];
   const namespaces = await visibleItems(client.listAll(namespaceKind));
-  const records = new Map(namespaces.map((each) => [each.metadata.name, recordedHosts(each)]));
+  const hostRolesByNamespace = new Map(namespaces.map((each) => [each.metadata.name, recordedHosts(each)]));
   const isShared = (host: string, owner: string) =>
     ingresses.get(owner)?.some(({ metadata, spec }) => {
       const sharedWith = metadata.annotations?.[shareHostsAnnotation]?.split(/[\s,]+/) ?? [];
@@ -125,8 +125,8 @@ async function describeHostConflicts(client: Client, namespace: string): Promise
     });
   return namespaceIngresses.flatMap(({ metadata, spec }) =>
     [...new Set(spec.rules?.flatMap(({ host }) => host ?? []))].flatMap((host) => {
-      if ((records.get(namespace)?.get(host) ?? "fallback") !== "fallback") return [];
-      const owner = [...records].find(([, roles]) => roles?.get(host) === "owner")?.[0];
+      if ((hostRolesByNamespace.get(namespace)?.get(host) ?? "fallback") !== "fallback") return [];
+      const owner = [...hostRolesByNamespace].find(([, roles]) => roles?.get(host) === "owner")?.[0];
       if (owner === undefined || isShared(host, owner)) return [];
       return `the host ${host} of ingresses/${metadata.name} belongs to namespace "${owner}", and is not served here until that namespace releases it or shares it with ${shareHostsAnnotation}`;
     }),
@@ -141,9 +141,9 @@ async function describePortConflicts(client: Client, namespace: string): Promise
     .filter(({ spec }) => spec.loadBalancerClass === undefined)
     .flatMap(({ metadata, spec }) =>
       (spec.ports ?? []).map(portName).flatMap((port) => {
-        const holder = others.find((other) => heldPortsOf(other)?.has(port))?.metadata.namespace;
-        if (holder === undefined) return [];
-        return `the port ${port} of services/${metadata.name} is held by a Service in namespace "${holder}", which gets the connections to that port of the nodes until it releases the port`;
+        const owningNamespace = others.find((other) => heldPortsOf(other)?.has(port))?.metadata.namespace;
+        if (owningNamespace === undefined) return [];
+        return `the port ${port} of services/${metadata.name} is held by a Service in namespace "${owningNamespace}", which gets the connections to that port of the nodes until it releases the port`;
       }),
     );
 }

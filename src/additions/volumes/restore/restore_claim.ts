@@ -23,11 +23,11 @@ import {
   checkRestorable,
   getIfExists,
   nextEpoch,
-  placeVolume,
   type RestoreListener,
   restoreHoldOf,
   stageVolume,
   type VolumeRestore,
+  withDirectoryOnNode,
 } from "./restore_volume.ts";
 
 type Claim = Observed<PersistentVolumeClaim>;
@@ -94,7 +94,7 @@ export async function prepareClaim(cluster: VolumeCluster, request: ClaimRestore
       const { needsDirectory, ...placement } =
         existingPlacement ?? newVolumePlacement(request, claim, volumeName || (await findVolumeName(cluster, request)));
       const volume = needsDirectory
-        ? await placeVolume(cluster, placement.volume, placement.nodeName)
+        ? await withDirectoryOnNode(cluster, placement.volume, placement.nodeName)
         : placement.volume;
       const staged = await stageVolume(cluster, { ...settings, ...placement, volume, snapshot, path }, listener);
       const commit = async () => {

@@ -108,7 +108,7 @@ export class DataRestore {
     const namespace = volumes.find(({ metadata }) => metadata.name === volumeName)?.spec.claimRef?.namespace;
     const saved = namespace === undefined ? undefined : this.readNamespace(namespace);
     const item = saved?.items.find(({ volume }) => volume?.metadata.name === volumeName);
-    const snapshot = saved && item && dataOf(saved, item)?.snapshot;
+    const snapshot = saved && item && chooseSnapshotFor(saved, item)?.snapshot;
     if (snapshot === undefined) throw new BackupError(`${this.source.path} has no data for the volume ${volumeName}`);
     return this.listSnapshotFiles(snapshot, path);
   }
@@ -146,7 +146,7 @@ export class DataRestore {
  * Chooses the snapshot for restoring one item under a new name. Prefers the backup that would be chosen for the item's
  * whole group (all data that the same pods use), so that separately restored copies are consistent with each other.
  */
-export function dataOf({ items, contents }: SavedNamespace, item: Item): ChosenSnapshot | undefined {
+export function chooseSnapshotFor({ items, contents }: SavedNamespace, item: Item): ChosenSnapshot | undefined {
   const group = items.filter((each) => each.group === item.group && isMember(each));
   return contents.chooseForGroup(group).chosen.get(item.id) ?? contents.chooseForGroup([item]).chosen.get(item.id);
 }

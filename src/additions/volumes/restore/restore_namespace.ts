@@ -12,7 +12,7 @@ import { hasGeneratedData, type RestorableObject, restorableObjects } from "../.
 import { isSameWriter, secondWriterProblem, writersIn } from "../groups/second_writers.ts";
 import { createIfMissing, kindOf } from "../trash/create_objects.ts";
 import { keyOf, metadataOf } from "../trash/undeleted_objects.ts";
-import { imageFilter, type Origin, type SavedImage } from "./contents.ts";
+import { imageFilter, type SavedImage, type SourceBackup } from "./contents.ts";
 import type { RestoreContext } from "./context.ts";
 import { inNamespace, withoutSharedWrites } from "./copy.ts";
 import { type BackedUpStorage, readVolumeState, VolumeRestore } from "./namespace_volumes.ts";
@@ -43,7 +43,7 @@ export interface NamespacePlan {
   readonly restorable: readonly RestorableObject[];
   readonly storage: BackedUpStorage;
   readonly dataPlan: DataPlan | undefined;
-  readonly images: readonly (SavedImage & Origin)[];
+  readonly images: readonly (SavedImage & SourceBackup)[];
   readonly warnings: readonly string[];
 }
 

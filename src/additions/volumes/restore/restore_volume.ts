@@ -160,9 +160,9 @@ export async function stageVolume(
           clock.now(),
         );
         const metadata = { ...volume.metadata, annotations: { ...volume.metadata.annotations, ...annotationsOfHold } };
-        await publishVolume(cluster, { ...volume, metadata }, replica);
+        await createOrUpdateVolume(cluster, { ...volume, metadata }, replica);
       } else {
-        await publishVolume(cluster, volume, replica);
+        await createOrUpdateVolume(cluster, volume, replica);
         await updateHold(
           client,
           name,
@@ -239,7 +239,7 @@ async function checkUnmoved(client: Client, before: Volume): Promise<void> {
  * Returns the volume as it would be on the given node. A `local` volume gets a directory in that node's storage
  * directory, because its old path may contain unrelated data on that node.
  */
-export async function placeVolume(
+export async function withDirectoryOnNode(
   { client, caller }: VolumeCluster,
   volume: Volume,
   nodeName: string,
@@ -260,7 +260,7 @@ export async function placeVolume(
  * Creates or updates the PersistentVolume to point at the restored data, in one write. An existing volume must have a
  * hold.
  */
-export async function publishVolume(
+export async function createOrUpdateVolume(
   { client, clock }: VolumeCluster,
   volume: Volume,
   replica?: { readonly holder: string; readonly epoch: number },

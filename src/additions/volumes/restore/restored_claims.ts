@@ -53,11 +53,11 @@ export function planRestoredClaim(claim: Claim, state: VolumeState): ClaimPlan {
   const backedUpVolume = backedUpVolumes.find(({ metadata }) => metadata.name === volumeName);
   const volume = existingVolumes.find(({ metadata }) => metadata.name === volumeName);
   // Trust only the volume's claimRef, because any user can write a claim's volumeName and annotations.
-  const isForeign =
+  const belongedToOtherClaim =
     backedUpVolume?.spec.claimRef !== undefined &&
     !isBoundTo(claim, backedUpVolume) &&
     !isReservedFor(backedUpVolume, claim.metadata);
-  if (isForeign && laterBoundVolume === undefined) return { action: "keep" };
+  if (belongedToOtherClaim && laterBoundVolume === undefined) return { action: "keep" };
   if (!wasBound && (volume === undefined || !refersToClaim(volume, claim))) return { action: "keep" };
   if (volume === undefined) return planWithoutVolume(claim, volumeName, backedUpVolume, { ...state, existingVolumes });
   if (volume.metadata.deletionTimestamp !== undefined)
@@ -75,7 +75,7 @@ export function planRestoredClaim(claim: Claim, state: VolumeState): ClaimPlan {
   )
     return {
       action: "hold",
-      why: `${volumeName} is now a different volume; the original was ${locationOf(backedUpVolume)}`,
+      why: `${volumeName} is now a different volume; the original was ${describeLocation(backedUpVolume)}`,
     };
   const { claimRef } = volume.spec;
   if (claimRef !== undefined && !refersToClaim(volume, claim))
@@ -102,11 +102,11 @@ function planWithoutVolume(
       why: `${goneMessage}, and its storage now belongs to the volume ${sameStorageVolume.metadata.name}`,
     };
   const node = localPathLocation(backedUpVolume)?.nodeName ?? imageVolumeOf(backedUpVolume)?.node;
-  const isReachable = node === undefined || nodes.includes(node);
+  const isNodeInCluster = node === undefined || nodes.includes(node);
   const isRetained = backedUpVolume.spec.persistentVolumeReclaimPolicy === "Retain";
   // Re-create the volume only in the same cluster. Elsewhere, the original cluster may still use the storage.
-  if (isRetained && isSameCluster && isReachable) return { action: "recreate", volume: backedUpVolume };
-  const why = `${isSameCluster ? goneMessage : `its volume ${volumeName} is not in this cluster`} (it was ${locationOf(backedUpVolume)})`;
+  if (isRetained && isSameCluster && isNodeInCluster) return { action: "recreate", volume: backedUpVolume };
+  const why = `${isSameCluster ? goneMessage : `its volume ${volumeName} is not in this cluster`} (it was ${describeLocation(backedUpVolume)})`;
   return planNewVolume(claim, backedUpVolume, why, existingVolumes) ?? { action: "hold", volumeName, why };
 }
 
@@ -153,7 +153,7 @@ function storageOf({ spec }: Volume): unknown {
 
 const isSameStorage = (a: Volume, b: Volume) => isDeepStrictEqual(storageOf(a), storageOf(b));
 
-export function locationOf(volume: Volume): string {
+export function describeLocation(volume: Volume): string {
   const { csi, nfs, hostPath, local } = volume.spec;
   const location = localPathLocation(volume);
   if (location !== undefined) return `${location.path} on node ${location.nodeName}`;

@@ -48,13 +48,13 @@ export async function readSource(options: SourceOptions): Promise<RestoreSource>
   // A backup without volume data has no key file. Use the password in its archive, to read earlier backups' data.
   const password = keyFilePassword ?? passwordIn(backup, random);
   if (password === undefined) return { path, backup, repository: undefined };
-  const manifest = await readManifest(destination, name, password);
-  if (manifest !== undefined && manifest.clusterUid !== backup.manifest.clusterUid)
+  const dataManifest = await readManifest(destination, name, password);
+  if (dataManifest !== undefined && dataManifest.clusterUid !== backup.manifest.clusterUid)
     throw new BackupError(
-      `the manifest ${to}/${manifestFileName(name)} is of cluster ${manifest.clusterUid}, but its archive is of cluster ${backup.manifest.clusterUid}. Use another backup, or another copy of these files`,
+      `the manifest ${to}/${manifestFileName(name)} is of cluster ${dataManifest.clusterUid}, but its archive is of cluster ${backup.manifest.clusterUid}. Use another backup, or another copy of these files`,
     );
   const lacksKeyFile = keyFilePassword === undefined && !recoverKey;
-  const hasData = manifest?.items.some(({ snapshot }) => snapshot !== undefined) ?? false;
+  const hasData = dataManifest?.items.some(({ snapshot }) => snapshot !== undefined) ?? false;
   if (lacksKeyFile && hasData) throw lostKeyFileError(path);
   if (keyFilePassword === undefined && !hasData && !(await destination.contains(`${repositoryName(password)}/config`)))
     return { path, backup, repository: undefined };
@@ -63,7 +63,7 @@ export async function readSource(options: SourceOptions): Promise<RestoreSource>
   const earlierBackups = [...names].filter(
     (each) => each < name && parseBackupName(each) !== undefined && names.has(manifestFileName(each)),
   );
-  const manifests = new Map<string, DataManifest | BackupError>(manifest && [[name, manifest]]);
+  const manifests = new Map<string, DataManifest | BackupError>(dataManifest && [[name, dataManifest]]);
   for (let at = 0; at < earlierBackups.length; at += parallelReads)
     await Promise.all(
       earlierBackups.slice(at, at + parallelReads).map(async (each) => {

@@ -15,7 +15,7 @@ import { nodeOfVolume } from "../../inventory/volume_items.ts";
 import { composeProjectLabel, imageVolumeKey, imageVolumeOf } from "../../wherry_api/storage/image_volumes.ts";
 import { localPathLocation } from "../../wherry_api/storage/local_path.ts";
 import { parentOf } from "../paths.ts";
-import { parseCopyName, roundOf } from "../replication/snapshot_names.ts";
+import { parseCopyName, roundIdOf } from "../replication/snapshot_names.ts";
 import type { Deletion, NodeEntry, TrashContents } from "./deletions.ts";
 import { dataKeyOf, isSecondaryCopy } from "./keep.ts";
 import {
@@ -131,11 +131,11 @@ export function planData(state: ClaimState, context: PlanContext): DataPlan {
   const entry = entries.find((each) => !isSecondaryCopy(each));
   const secondaryCopies = entries.filter(isSecondaryCopy);
   const existingVolume = volumes.find((volume) => hasDataOf(volume, state));
-  if (existingVolume !== undefined && !isAbandoned(existingVolume, trash))
+  if (existingVolume !== undefined && !isDeletionStuck(existingVolume, trash))
     return planForExistingVolume(state, existingVolume, entry, trash);
   if (entry === undefined) return planFromFallback(state, secondaryCopies, context) ?? planMissing(state, trash);
-  const isOwnDirectory = entry.storage === undefined && localPathLocation(entry.volume) !== undefined;
-  if (isOwnDirectory || replicaRecordOf(entry.volume) !== undefined)
+  const isLocalPathDirectory = entry.storage === undefined && localPathLocation(entry.volume) !== undefined;
+  if (isLocalPathDirectory || replicaRecordOf(entry.volume) !== undefined)
     return planRecovery(state, entry, secondaryCopies, context);
   const isComposeImageVolume = imageVolumeOf(entry.volume) !== undefined && Boolean(entry.volume.spec.claimRef?.name);
   if (currentVolume !== undefined && (isComposeImageVolume || currentVolume.spec.local?.path === entry.originalPath))
@@ -145,10 +145,10 @@ export function planData(state: ClaimState, context: PlanContext): DataPlan {
 }
 
 /** Whether the holder was lost while deleting the volume. The PersistentVolume then stays until the holder returns. */
-const isAbandoned = (volume: Volume, { retentionMs }: TrashContents) =>
+const isDeletionStuck = (volume: Volume, { retentionMsByNode }: TrashContents) =>
   volume.metadata.deletionTimestamp !== undefined &&
   replicaRecordOf(volume) !== undefined &&
-  !retentionMs.has(nodeOf(volume) ?? "");
+  !retentionMsByNode.has(nodeOf(volume) ?? "");
 
 function planForExistingVolume(
   state: ClaimState,
@@ -184,7 +184,7 @@ function planForExistingVolume(
   const isReleased = claimRef?.uid !== undefined && claimRef.uid !== "" && claimRef.uid !== currentClaim?.metadata.uid;
   // A volume whose holder is lost does not count as being deleted, so its standby can be promoted. This is safe,
   // because a holder that returns checks again before it deletes anything.
-  const hasLostHolder = replicaRecordOf(existingVolume) !== undefined && !trash.retentionMs.has(nodeName);
+  const hasLostHolder = replicaRecordOf(existingVolume) !== undefined && !trash.retentionMsByNode.has(nodeName);
   const isDeleted = isReleased && policy === "Delete" && existingVolume.status.phase !== "Failed" && !hasLostHolder;
   if ((isDeleted || recovery !== undefined) && trash.unreachable.has(nodeName)) return unreachablePlan(nodeName);
   if (isDeleted || deletionTimestamp !== undefined)
@@ -214,7 +214,8 @@ function planMissing({ claim, oldVolume }: ClaimState, trash: TrashContents): Da
     );
   }
   if (trash.unreachable.has(nodeName)) return unreachablePlan(nodeName);
-  if (!trash.retentionMs.has(nodeName)) return missingBecause(`its data was on node ${nodeName}, which was removed`);
+  if (!trash.retentionMsByNode.has(nodeName))
+    return missingBecause(`its data was on node ${nodeName}, which was removed`);
   return missingBecause(
     `${volume} is not in the trash of node ${nodeName}: it expired, was purged or was removed under disk pressure`,
   );
@@ -245,8 +246,8 @@ function planRecovery(
   const record = replicaRecordOf(entry.volume);
   if (record !== undefined) {
     // Reset the state, because the standby's copy is valid only after the holder has confirmed it again.
-    const isSettled = record.state !== "Conflict" && record.state !== "Promoting";
-    const next = isSettled ? ({ state: record.standby ? "Copying" : "Alone", reason: undefined } as const) : {};
+    const canResetState = record.state !== "Conflict" && record.state !== "Promoting";
+    const next = canResetState ? ({ state: record.standby ? "Copying" : "Alone", reason: undefined } as const) : {};
     const volume = volumeFor(state, entry.volume, volumeName, { ...record, ...next }, context.nowMs);
     return withRecovery(volume, entry, secondaryCopies);
   }
@@ -322,8 +323,8 @@ function newestOfGroup({ nodeName, volume, pool }: NodeEntry, { deletions }: Tra
     .flatMap(({ entries }) => entries)
     .filter((each) => isSecondaryCopy(each) && each.nodeName === nodeName && group.includes(each.volume.metadata.name));
   const isComplete = (name: string) =>
-    roundOf(name) !== undefined &&
-    members.every((each) => each.pool?.copies.some((copy) => roundOf(copy) === roundOf(name)));
+    roundIdOf(name) !== undefined &&
+    members.every((each) => each.pool?.copies.some((copy) => roundIdOf(copy) === roundIdOf(name)));
   return pool?.copies.findLast(isComplete) ?? pool?.copies.at(-1);
 }
 

@@ -53,7 +53,7 @@ const unsavedResources = new Set([
 const idOf = (uid: string) => createHash("sha256").update(uid).digest("hex").slice(0, 10);
 const hasCode = (error: unknown, ...codes: number[]) => error instanceof StatusError && codes.includes(error.code);
 
-type Subject = Pick<KeptSummary, "kind" | "namespace" | "name"> & { readonly uid: string };
+type DeletedObjectRef = Pick<KeptSummary, "kind" | "namespace" | "name"> & { readonly uid: string };
 type CollectedObjects = { readonly objects: readonly KeptObject[]; readonly omitted: readonly string[] };
 
 export class DeletionRecorder {
@@ -119,7 +119,10 @@ export class DeletionRecorder {
     }
   }
 
-  async #save({ uid, ...subject }: Subject, collect: (isLastTry: boolean) => Promise<CollectedObjects>): Promise<void> {
+  async #save(
+    { uid, ...subject }: DeletedObjectRef,
+    collect: (isLastTry: boolean) => Promise<CollectedObjects>,
+  ): Promise<void> {
     const { client, clock, log, retentionMs } = this.#options;
     if (retentionMs === 0) return;
     const id = idOf(uid);

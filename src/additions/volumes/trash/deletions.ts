@@ -52,7 +52,7 @@ export interface TrashContents {
   /** Newest first. */
   readonly deletions: readonly Deletion[];
   /** The trash retention period of each node that responded. */
-  readonly retentionMs: ReadonlyMap<string, number>;
+  readonly retentionMsByNode: ReadonlyMap<string, number>;
   /** The nodes that run an older Wherry release, which lets all data expire. */
   readonly outdatedNodes: ReadonlySet<string>;
   /** The error of each node that did not respond. */
@@ -66,20 +66,20 @@ export async function listDeletions(
   signal?: AbortSignal,
 ): Promise<TrashContents> {
   const [{ summaries }, nodes] = await Promise.all([listKeptRecords(client), client.listAll(nodeKind)]);
-  const retentionMs = new Map<string, number>();
+  const retentionMsByNode = new Map<string, number>();
   const unreachable = new Map<string, string>();
   const outdatedNodes = new Set<string>();
   const listings = nodes.items.map(async ({ metadata: { name: nodeName } }) => {
     try {
       const listing = await caller.call(nodeName, listTrash, { sizes: withSizes }, signal && { signal });
-      retentionMs.set(nodeName, listing.retentionMs);
+      retentionMsByNode.set(nodeName, listing.retentionMs);
       if (!listing.keepsData) outdatedNodes.add(nodeName);
       return listing.entries.map((entry) => ({ ...entry, nodeName }));
     } catch (error) {
       if (error instanceof StatusError && error.code === 403) throw error;
       // A node that runs an older Wherry release has no trash.
       if (error instanceof StatusError && error.code === 501) {
-        retentionMs.set(nodeName, 0);
+        retentionMsByNode.set(nodeName, 0);
         outdatedNodes.add(nodeName);
       } else unreachable.set(nodeName, describeError(error));
       return [];
@@ -88,17 +88,17 @@ export async function listDeletions(
   const listedEntries = separateDeletions((await Promise.all(listings)).flat(), summaries);
   const entries = listedEntries.map((entry): NodeEntry => {
     const holder = replicaRecordOf(entry.volume)?.holder ?? "";
-    const holderEntries = retentionMs.has(holder)
+    const holderEntries = retentionMsByNode.has(holder)
       ? listedEntries.filter(({ nodeName }) => nodeName === holder)
       : undefined;
-    const evidence = { isEmpty: entry.isEmpty, holder: holderStateOf(entry, holderEntries) };
-    return { ...entry, keptBecause: outdatedNodes.has(entry.nodeName) ? undefined : whyKeepEntry(entry, evidence) };
+    const entryState = { isEmpty: entry.isEmpty, holder: holderStateOf(entry, holderEntries) };
+    return { ...entry, keptBecause: outdatedNodes.has(entry.nodeName) ? undefined : whyKeepEntry(entry, entryState) };
   });
   const byKey = Map.groupBy(
     entries.toSorted((a, b) => Number(isSecondaryCopy(a)) - Number(isSecondaryCopy(b))),
     dataKeyOf,
   );
-  const expiryOf = ({ trashedAtMs, nodeName }: NodeEntry) => trashedAtMs + (retentionMs.get(nodeName) ?? 0);
+  const expiryOf = ({ trashedAtMs, nodeName }: NodeEntry) => trashedAtMs + (retentionMsByNode.get(nodeName) ?? 0);
   const entryFields = (ownEntries: readonly NodeEntry[]) => ({
     entries: ownEntries,
     keptBecause: ownEntries.find(({ keptBecause }) => keptBecause)?.keptBecause,
@@ -126,7 +126,7 @@ export async function listDeletions(
     return [{ id: entry.id, ...subjectOf(entry), reason, ...times, kept: undefined, ...entryFields(dataOnlyEntries) }];
   });
   const deletions = [...deletionsWithObjects, ...dataOnlyDeletions].sort((a, b) => b.deletedAtMs - a.deletedAtMs);
-  return { deletions: deletions.map(ungroupIfRepeated), retentionMs, outdatedNodes, unreachable };
+  return { deletions: deletions.map(ungroupIfRepeated), retentionMsByNode, outdatedNodes, unreachable };
 }
 
 /**

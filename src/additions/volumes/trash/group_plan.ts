@@ -32,7 +32,7 @@ const sameDeletionWindowMs = 60_000;
  * "image volume" is the anonymous volume behind a VOLUME path of a Compose service's image, not Kubernetes' `image`
  * volume source. Its `slot` identifies the service replica.
  */
-const imageRecordOf = (volume: Volume | undefined) => volume && imageVolumeOf(volume);
+const imageVolumeInfoOf = (volume: Volume | undefined) => volume && imageVolumeOf(volume);
 const isSamePath = (a: ImageVolume | undefined, b: ImageVolume) => isSameService(a, b) && a?.path === b.path;
 
 /**
@@ -49,11 +49,11 @@ export function pairWithCurrentClaims(
   const itemWithData = (deleted: DeletedClaim) =>
     namespaceState.items.find(({ volume, claim }) => claim && volume && hasDataOf(volume, deleted));
   const exactMatches = deletedClaims.map(
-    (deleted) => (imageRecordOf(deleted.oldVolume) && itemWithData(deleted)?.claim) ?? claimWithSameName(deleted),
+    (deleted) => (imageVolumeInfoOf(deleted.oldVolume) && itemWithData(deleted)?.claim) ?? claimWithSameName(deleted),
   );
   const pairedClaims = new Set(exactMatches);
   // Replicas are paired in the order of their slots, so that the volumes of one replica stay together.
-  const slotOf = ({ oldVolume }: DeletedClaim) => imageRecordOf(oldVolume)?.slot ?? "";
+  const slotOf = ({ oldVolume }: DeletedClaim) => imageVolumeInfoOf(oldVolume)?.slot ?? "";
   const successors = new Map(
     deletedClaims
       .filter((_, index) => exactMatches[index] === undefined)
@@ -76,37 +76,38 @@ export function pairWithCurrentClaims(
 
 /** The image volumes that may have taken the place of a deleted one, the most likely first. */
 function successorsOf({ oldVolume, deletion }: DeletedClaim, { items, workloads }: NamespaceState): Item[] {
-  const image = imageRecordOf(oldVolume);
+  const image = imageVolumeInfoOf(oldVolume);
   if (image === undefined) return [];
   const samePathVolumes = items.filter(
-    ({ kind, volume }) => kind === "image-volume" && isSamePath(imageRecordOf(volume), image),
+    ({ kind, volume }) => kind === "image-volume" && isSamePath(imageVolumeInfoOf(volume), image),
   );
   const podCount = workloads.filter(({ service, pod }) => pod !== undefined && isSameService(service, image)).length;
   /** Whether the volume belongs to another replica, and was in use at the same time as the deleted volume. */
-  const isPeer = ({ volume }: Item) =>
+  const isOfConcurrentReplica = ({ volume }: Item) =>
     volume !== undefined &&
-    imageRecordOf(volume)?.slot !== image.slot &&
+    imageVolumeInfoOf(volume)?.slot !== image.slot &&
     (originOf(volume)?.createdAtMs ?? createdAtMsOf(volume)) < deletion.deletedAtMs - 1000 &&
     (originOf(volume)?.deletedAtMs ?? Number.POSITIVE_INFINITY) > createdAtMsOf(oldVolume);
-  const rank = (item: Item) => (imageRecordOf(item.volume)?.slot === image.slot ? 0 : isPeer(item) ? 2 : 1);
+  const rank = (item: Item) =>
+    imageVolumeInfoOf(item.volume)?.slot === image.slot ? 0 : isOfConcurrentReplica(item) ? 2 : 1;
   // Consider another replica's volume only if running pods use all existing volumes. In that case, a volume that the
   // undelete adds would stay unused until a restart.
   return samePathVolumes
-    .filter((item) => (podCount > 0 && samePathVolumes.length >= podCount) || !isPeer(item))
+    .filter((item) => (podCount > 0 && samePathVolumes.length >= podCount) || !isOfConcurrentReplica(item))
     .sort((a, b) => rank(a) - rank(b));
 }
 
 /** A deleted claim in the trash that is related to the claims being restored. */
-export interface Companion {
+export interface RelatedClaim {
   readonly deletion: Deletion;
   readonly name: string;
 }
 
 export interface GroupPlan {
   /** The claims that were deleted together with the requested data, and must be restored with it. */
-  readonly companions: readonly Companion[];
+  readonly additionalClaims: readonly RelatedClaim[];
   /** Other claims in the trash that a pod needs, and will wait for. */
-  readonly awaitedClaims: readonly Companion[];
+  readonly awaitedClaims: readonly RelatedClaim[];
   /** The existing volumes and paths that would be kept, although their data is from a different time. */
   readonly mismatchedItems: readonly Item[];
   /** The claims that a deleted workload used with the requested data, and whose matching data no longer exists. */
@@ -115,7 +116,7 @@ export interface GroupPlan {
   readonly possiblyRelatedNames: readonly string[];
 }
 
-interface TrashedVolume extends Companion {
+interface TrashedVolume extends RelatedClaim {
   readonly volume: Volume;
 }
 
@@ -147,7 +148,7 @@ export function planGroup(
       (item) => isGroupMember(item) && !isBeingRestored(item) && used.some(({ group }) => group === item.group),
     );
   };
-  const companions = new Set<TrashedVolume>();
+  const additionalClaims = new Set<TrashedVolume>();
   const awaitedClaims = new Set<TrashedVolume>();
   const lostClaimNames = new Set<string>();
   const possiblyRelatedNames = new Set<string>();
@@ -157,16 +158,16 @@ export function planGroup(
 
   for (const state of states) {
     const { claim, oldVolume, currentVolume, deletion } = state;
-    const image = imageRecordOf(oldVolume);
+    const image = imageVolumeInfoOf(oldVolume);
     const consumers = workloads.filter(
       ({ claims, service }) => claims.includes(claim.metadata.name) || (image && isSameService(service, image)),
     );
-    const distance = (other: TrashedVolume) => Math.abs(other.deletion.deletedAtMs - deletion.deletedAtMs);
-    const trashedByDistance = trashed.toSorted((a, b) => distance(a) - distance(b));
+    const timeApartMs = (other: TrashedVolume) => Math.abs(other.deletion.deletedAtMs - deletion.deletedAtMs);
+    const trashedNearestInTime = trashed.toSorted((a, b) => timeApartMs(a) - timeApartMs(b));
     const successor = currentVolume && !hasDataOf(currentVolume, state) ? currentVolume : undefined;
     const isOfSameInstant = (other: TrashedVolume, otherSuccessor: Volume | undefined) => {
       if (other.deletion.reason !== deletion.reason || other.deletion.group !== deletion.group) return false;
-      if (distance(other) <= sameDeletionWindowMs) return true;
+      if (timeApartMs(other) <= sameDeletionWindowMs) return true;
       const [firstDeletionMs, lastDeletionMs] = [deletion.deletedAtMs, other.deletion.deletedAtMs].sort(
         (a, b) => a - b,
       ) as [number, number];
@@ -179,48 +180,54 @@ export function planGroup(
 
     for (const item of membersUsedBy(consumers)) {
       const { volume } = item;
-      const itemImage = imageRecordOf(volume);
-      const companion = trashedByDistance.find(
+      const itemImage = imageVolumeInfoOf(volume);
+      const relatedClaim = trashedNearestInTime.find(
         (each) =>
-          (itemImage ? isSamePath(imageRecordOf(each.volume), itemImage) : each.name === item.claim?.metadata.name) &&
-          isOfSameInstant(each, volume),
+          (itemImage
+            ? isSamePath(imageVolumeInfoOf(each.volume), itemImage)
+            : each.name === item.claim?.metadata.name) && isOfSameInstant(each, volume),
       );
-      if (companion !== undefined) companions.add(companion);
+      if (relatedClaim !== undefined) additionalClaims.add(relatedClaim);
       else if (successor !== undefined || (volume !== undefined && isFromAnotherTime(volume, state)))
         mismatchedItems.add(item);
     }
-    const recordedCompanionNames = consumers.length === 0 ? oldVolume && usedWithOf(oldVolume) : undefined;
-    for (const name of recordedCompanionNames ?? []) {
+    const annotatedClaimNames = consumers.length === 0 ? oldVolume && usedWithOf(oldVolume) : undefined;
+    for (const name of annotatedClaimNames ?? []) {
       if (states.some((each) => each.claim.metadata.name === name)) continue;
       const item = items.find((each) => each.claim?.metadata.name === name);
-      const companion = trashedByDistance.find((each) => each.name === name && isOfSameInstant(each, item?.volume));
-      if (companion !== undefined) companions.add(companion);
+      const relatedClaim = trashedNearestInTime.find(
+        (each) => each.name === name && isOfSameInstant(each, item?.volume),
+      );
+      if (relatedClaim !== undefined) additionalClaims.add(relatedClaim);
       else if (item?.volume === undefined) lostClaimNames.add(name);
       else if (!isBeingRestored(item) && (successor !== undefined || isFromAnotherTime(item.volume, state)))
         mismatchedItems.add(item);
     }
-    for (const each of trashedByDistance) {
-      const trashedImage = imageRecordOf(each.volume);
+    for (const each of trashedNearestInTime) {
+      const trashedImage = imageVolumeInfoOf(each.volume);
       if (!isOfSameInstant(each, undefined) || input.claims?.some(({ metadata }) => metadata.name === each.name))
         continue;
-      if (consumers.length === 0 && recordedCompanionNames === undefined && distance(each) <= sameDeletionWindowMs)
+      if (consumers.length === 0 && annotatedClaimNames === undefined && timeApartMs(each) <= sameDeletionWindowMs)
         possiblyRelatedNames.add(each.name);
       if (trashedImage === undefined) {
         const isUsed = consumers.some(({ claims }) => claims.includes(each.name));
-        if (!isUsed || [...companions, ...awaitedClaims].some(({ name }) => name === each.name)) continue;
+        if (!isUsed || [...additionalClaims, ...awaitedClaims].some(({ name }) => name === each.name)) continue;
         // Also restore a claim from a volumeClaimTemplate, because the StatefulSet would otherwise create an empty one.
-        (isFromTemplate(each.name, input) ? companions : awaitedClaims).add(each);
+        (isFromTemplate(each.name, input) ? additionalClaims : awaitedClaims).add(each);
         continue;
       }
       // Also restore an image volume, because the node would otherwise create an empty one.
-      const pathHasVolume = [...items, ...companions, ...states.map((deleted) => ({ volume: deleted.oldVolume }))].some(
-        ({ volume }) => isSamePath(imageRecordOf(volume), trashedImage),
-      );
-      if (!pathHasVolume && consumers.some(({ service }) => isSameService(service, trashedImage))) companions.add(each);
+      const pathHasVolume = [
+        ...items,
+        ...additionalClaims,
+        ...states.map((deleted) => ({ volume: deleted.oldVolume })),
+      ].some(({ volume }) => isSamePath(imageVolumeInfoOf(volume), trashedImage));
+      if (!pathHasVolume && consumers.some(({ service }) => isSameService(service, trashedImage)))
+        additionalClaims.add(each);
     }
   }
   return {
-    companions: [...companions],
+    additionalClaims: [...additionalClaims],
     awaitedClaims: [...awaitedClaims],
     mismatchedItems: [...mismatchedItems],
     lostClaimNames: [...lostClaimNames],

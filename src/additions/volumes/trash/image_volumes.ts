@@ -26,8 +26,8 @@ export function imageVolumeTrash({ trash, docker, disk, directories }: Options) 
     prepareRecovery: ({ originalPath }) => disk.makeDirectory(parentOf(originalPath)),
     async afterRecovery({ volume }) {
       // Docker adopts the data that it finds in a new volume's directory.
-      const record = imageVolumeOf(volume);
-      if (record !== undefined) await docker.ensure(record.dockerVolume);
+      const imageVolume = imageVolumeOf(volume);
+      if (imageVolume !== undefined) await docker.ensure(imageVolume.dockerVolume);
     },
   });
   return async (volume: Observed<PersistentVolume>): Promise<void> => {

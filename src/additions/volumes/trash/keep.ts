@@ -32,7 +32,7 @@ export const dataKeyOf = (entry: TrashEntry & { readonly ownKey?: string }): str
   (((entry.reason === "deleted" || isSecondaryCopy(entry)) && entry.volume.spec.claimRef?.uid) || entry.id);
 
 /** The maximum difference between timestamps that belong to the same deletion. */
-export const sameDeletionMs = 60_000;
+export const sameDeletionWindowMs = 60_000;
 
 /**
  * When the volume lost its claim. The time comes from the PersistentVolume's status instead of a node's clock, so it is
@@ -44,7 +44,7 @@ export const releasedAtMsOf = ({ volume: { status } }: TrashEntry): number | und
 /** Whether the entries may come from the same deletion of a claim. Returns true if either time is unknown. */
 export function mayShareDeletion(a: TrashEntry, b: TrashEntry): boolean {
   const [first, second] = [releasedAtMsOf(a), releasedAtMsOf(b)];
-  return first === undefined || second === undefined || Math.abs(first - second) < sameDeletionMs;
+  return first === undefined || second === undefined || Math.abs(first - second) < sameDeletionWindowMs;
 }
 
 /**
@@ -81,10 +81,10 @@ function plannedDeletionOf(entry: TrashEntry, { isEmpty, holder }: EntryState): 
   if (entry.pool?.hasKeptData || (entry.reason !== "deleted" && !isSecondaryCopy(entry)))
     return replacedBy(target.timeMs, false);
   if (!isSecondaryCopy(entry)) return { target, remainingCopies: [], isReleased: true };
-  const isOnlyCopy = entry.pool?.snapshot === undefined;
+  const hasNoSnapshots = entry.pool?.snapshot === undefined;
   return {
     target,
-    remainingCopies: holder === "has the data" && isOnlyCopy ? [target] : [],
+    remainingCopies: holder === "has the data" && hasNoSnapshots ? [target] : [],
     isReleased: holder !== "lost",
   };
 }

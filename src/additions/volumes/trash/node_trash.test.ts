@@ -47,7 +47,7 @@ async function setUp({ clock, random, log, signal }: Simulation, retentionMs = 7
     return complete(trash.put({ path: `${base}/${name}`, reason: "deleted", volume, ...(storage ? { storage } : {}) }));
   };
   const names = async (trash: NodeTrash) => (await complete(trash.list())).map(({ volume }) => volume.metadata.name);
-  return { clock, now: complete, files, directories, disk, diskStats, start, put, names };
+  return { clock, complete, files, directories, disk, diskStats, start, put, names };
 }
 
 test("data expires after the retention period, even if the clock jumps forward", () =>
@@ -95,7 +95,7 @@ test("purges only as many of the oldest entries as a nearly full disk needs", ()
 
 test("partly purged data cannot be recovered, and is removed after a restart", () =>
   simulate(1, async (sim) => {
-    const { clock, now: complete, files, directories, disk, start, put } = await setUp(sim);
+    const { clock, complete, files, directories, disk, start, put } = await setUp(sim);
     const trash = start();
     const id = (await put(trash, "a"))?.id ?? "";
     const { remove } = directories;
@@ -110,7 +110,7 @@ test("partly purged data cannot be recovered, and is removed after a restart", (
 
 test("recovery is idempotent, and rejects a destination that exists or is in another directory", () =>
   simulate(1, async (sim) => {
-    const { now: complete, files, directories, start, put } = await setUp(sim);
+    const { complete, files, directories, start, put } = await setUp(sim);
     const trash = start();
     const id = (await put(trash, "a"))?.id ?? "";
     await directories.create(`${base}/taken`);
@@ -130,7 +130,7 @@ test("a retention of 0 deletes data at once", () =>
 
 test("under disk pressure, purges redundant data first and never purges replaced data", () =>
   simulate(1, async (sim) => {
-    const { clock, now: complete, files, directories, diskStats, start, names } = await setUp(sim, hourMs);
+    const { clock, complete, files, directories, diskStats, start, names } = await setUp(sim, hourMs);
     const trash = start();
     const put = async (name: string, item: Omit<TrashItem, "path">, isEmpty = false) => {
       await directories.create(`${base}/${name}`);

@@ -21,28 +21,33 @@ const entry = (id: string, releasedMinute: number, trashedMinute = releasedMinut
     },
   });
 
-const record = (deletedMinute: number): KeptSummary => ({
+const deletionSummary = (deletedMinute: number): KeptSummary => ({
   ...{ version: 1, id: "1", kind: "pvc", namespace: "default", name: "data", deletedAtMs: deletedMinute * minuteMs },
   ...{ retentionMs: 1, objectCount: 1, omitted: [], parts: 1, bytes: 1 },
   claims: [{ name: "data", uid: "uid", volumeName: "v" }],
 });
 
 test.each([
-  ["one deletion, with wrong node clocks", [entry("a1", 50, 1), entry("b1", 50, 99)], [record(50)], ["uid", "uid"]],
+  [
+    "one deletion, with wrong node clocks",
+    [entry("a1", 50, 1), entry("b1", 50, 99)],
+    [deletionSummary(50)],
+    ["uid", "uid"],
+  ],
   [
     "two deletions, and a standby that saw the first one late",
     [entry("a1", 10), entry("b1", 10, 99), entry("a2", 50), entry("b2", 50)],
     [],
     ["a1", "a1", "uid", "uid"],
   ],
-  ["two deletions within a minute", [entry("a1", 10), entry("a2", 10.5)], [record(10.5)], ["a1", "uid"]],
-  ["a second deletion on an unreachable node", [entry("a1", 10), entry("b1", 10)], [record(50)], ["a1", "a1"]],
-  ["a part of the first deletion without its holder's entry", [entry("b1", 10), entry("a2", 50)], [], ["b1", "uid"]],
-])("entries are grouped by deletion: %s", (_, entries, records, keys) => {
-  expect(separateDeletions(entries, records).map(dataKeyOf)).toEqual(keys);
+  ["two deletions within a minute", [entry("a1", 10), entry("a2", 10.5)], [deletionSummary(10.5)], ["a1", "uid"]],
+  ["a second deletion on an unreachable node", [entry("a1", 10), entry("b1", 10)], [deletionSummary(50)], ["a1", "a1"]],
+  ["only a standby's copy remains of the first deletion", [entry("b1", 10), entry("a2", 50)], [], ["b1", "uid"]],
+])("entries are grouped by deletion: %s", (_, entries, summaries, keys) => {
+  expect(separateDeletions(entries, summaries).map(dataKeyOf)).toEqual(keys);
 });
 
-test("the holder's entry covers a standby's copy only if the two are from the same deletion", () => {
+test("a standby's copy is redundant only if the holder's entry is from the same deletion", () => {
   expect(holderStateOf(entry("b1", 10), [entry("a2", 50)])).toBe("responds");
   expect(holderStateOf(entry("b1", 10), [entry("a1", 10)])).toBe("has the data");
 });

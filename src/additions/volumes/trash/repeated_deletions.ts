@@ -2,7 +2,7 @@
  * A cluster restore can bring back a deleted claim with its old UID, so one UID can be deleted several times. These
  * pure functions tell such deletions apart.
  */
-import { dataKeyOf, isSecondaryCopy, mayShareDeletion, releasedAtMsOf, sameDeletionMs } from "./keep.ts";
+import { dataKeyOf, isSecondaryCopy, mayShareDeletion, releasedAtMsOf, sameDeletionWindowMs } from "./keep.ts";
 import type { KeptSummary } from "./kept_objects.ts";
 import type { TrashEntry } from "./trash.ts";
 
@@ -27,7 +27,7 @@ export function separateDeletions<Entry extends TrashEntry>(
     const primaryCopies = keyEntries.filter((each) => !isSecondaryCopy(each)).sort((a, b) => timeOf(b) - timeOf(a));
     // Include the summary's time, because the latest deletion's entry may be missing or on an unreachable node.
     const latestMs = Math.max(summaryTimesMs.get(key) ?? 0, ...primaryCopies.map((each) => releasedAtMsOf(each) ?? 0));
-    const isEarlier = (timeMs: number) => timeMs <= latestMs - sameDeletionMs;
+    const isEarlier = (timeMs: number) => timeMs <= latestMs - sameDeletionWindowMs;
     // A deletion has only one primary copy, so all primary copies but the newest belong to earlier deletions.
     const earlierCopies = primaryCopies.filter(
       (each, index) => index > 0 || isEarlier(Math.max(timeOf(each), each.trashedAtMs)),

@@ -71,7 +71,7 @@ export async function undelete(context: UndeleteContext, request: UndeleteReques
 
   for (const source of sources) if (source.deletion.kept === undefined) await saveResumeRecord(context, source);
   const areObjectsCreated = await executePlan(context, plan, request);
-  for (const each of claimsWithData) await awaitHolder(context, each, plan.trash.retentionMs);
+  for (const each of claimsWithData) await awaitHolder(context, each, plan.trash.retentionMsByNode);
   const swappedVolumes = claimsWithData.flatMap(({ plan }) =>
     plan.action === "swap" ? { volumeName: plan.volume.metadata.name, holder: nodeOfVolume(plan.volume) } : [],
   );

@@ -41,9 +41,9 @@ export function checkPlan(plan: UndeletePlan, request: UndeleteRequest): string[
   // undelete, except in two cases that only cause a warning:
   // - A host path that backups exclude, such as a media library. It can never be restored with the other data.
   // - A claim that backups exclude, when undoing a restore. That restore did not change the claim.
-  const isUndo = plan.sources[0].deletion.reason === "restored";
+  const isUndoingRestore = plan.sources[0].deletion.reason === "restored";
   const warningOnlyItems = plan.mismatchedItems.filter(
-    ({ volume, coverage }) => (!volume || isUndo) && coverage.action === "excluded",
+    ({ volume, coverage }) => (!volume || isUndoingRestore) && coverage.action === "excluded",
   );
   const blockingItems = plan.mismatchedItems.filter((item) => !warningOnlyItems.includes(item));
   // Missing claims are safe when undeleting a namespace, because its re-created pods wait for them.
@@ -156,7 +156,7 @@ function checkReplaceable(
     );
   if (currentVolume?.spec.persistentVolumeReclaimPolicy !== "Delete") return [];
   const nodeName = nodeOf(currentVolume) ?? "";
-  const retentionMs = trash.retentionMs.get(nodeName);
+  const retentionMs = trash.retentionMsByNode.get(nodeName);
   const isOutdated = trash.outdatedNodes.has(nodeName);
   if (retentionMs === undefined || (isOutdated && retentionMs === 0))
     throw undeleteError(

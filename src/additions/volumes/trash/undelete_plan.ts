@@ -44,7 +44,7 @@ export interface Source {
   readonly deletedClaims: readonly DeletedClaim[];
 }
 
-export interface UndeletePlan extends Omit<GroupPlan, "companions"> {
+export interface UndeletePlan extends Omit<GroupPlan, "additionalClaims"> {
   /** The first source is the one that the user requested. The others are data that the same pods used. */
   readonly sources: readonly [Source, ...Source[]];
   readonly claims: readonly PlannedClaim[];
@@ -64,7 +64,8 @@ export async function planUndelete(context: UndeleteContext, request: UndeleteRe
   const sources: [Source, ...Source[]] = [
     await readSource(context, deletion, request.kind === "pvc" ? request.name : undefined),
   ];
-  for (const other of displacedWith(deletion, deletions)) sources.push(await readSource(context, other, undefined));
+  for (const other of replacedTogetherWith(deletion, deletions))
+    sources.push(await readSource(context, other, undefined));
   // An interrupted undelete has already moved some data out of the trash. Find those claims through their volumes'
   // holds.
   for (const { deletion: id, claim } of undeleteHoldsOf(deletion, initialState.volumes)) {
@@ -84,9 +85,9 @@ export async function planUndelete(context: UndeleteContext, request: UndeleteRe
   };
   // Add the other deleted claims that the same pods used (the plan's `companions`), until the group is complete.
   for (
-    let [next] = planGroupFor(initialState.namespaceState).companions;
+    let [next] = planGroupFor(initialState.namespaceState).additionalClaims;
     next !== undefined;
-    [next] = planGroupFor(initialState.namespaceState).companions
+    [next] = planGroupFor(initialState.namespaceState).additionalClaims
   ) {
     const source = await readSource(context, next.deletion, next.name);
     if (source.deletedClaims.length === 0) break;
@@ -183,7 +184,7 @@ function chooseDeletion(
 }
 
 /** Returns the other volumes and paths that the same operation (such as a restore) replaced. */
-function displacedWith(deletion: Deletion, deletions: readonly Deletion[]): Deletion[] {
+function replacedTogetherWith(deletion: Deletion, deletions: readonly Deletion[]): Deletion[] {
   return deletions
     .filter(({ group, kind }) => group !== undefined && group === deletion.group && kind !== "namespace")
     .filter(({ name, kind, entries }) => name !== deletion.name && (kind === "path" || entries.every(hasClaim)));
@@ -233,7 +234,7 @@ async function readSource(
 async function findPoolCopies(
   context: UndeleteContext,
   { oldVolume, key }: DeletedClaim,
-  { deletions, retentionMs }: TrashContents,
+  { deletions, retentionMsByNode }: TrashContents,
   volumes: readonly Volume[],
 ): Promise<FallbackCopy[]> {
   const record = oldVolume && replicaRecordOf(oldVolume);
@@ -243,7 +244,7 @@ async function findPoolCopies(
   const isNameReused =
     volumes.some(({ metadata }) => metadata.name === name) || entries.some((each) => dataKeyOf(each) !== key);
   if (record === undefined || isNameReused || entries.some(({ reason }) => reason === "deleted")) return [];
-  const statuses = await readCopyStatuses(context, [...retentionMs.keys()], name);
+  const statuses = await readCopyStatuses(context, [...retentionMsByNode.keys()], name);
   return [...statuses].flatMap(([nodeName, { copies, epoch }]) => {
     const timeMs = parseCopyName(copies.at(-1)?.name ?? "")?.takenAtMs;
     return timeMs === undefined || epoch !== record.epoch ? [] : [{ nodeName, timeMs }];

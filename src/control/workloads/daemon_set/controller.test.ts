@@ -233,8 +233,10 @@ test("an update stays within maxUnavailable and maxSurge, despite failures", asy
       api.afterCommit = () => {
         const active = api.stored(podKind).filter(isPodActive);
         const readyNodeCount = new Set(active.filter(isPodReady).map(({ spec }) => spec.nodeName)).size;
-        if (readyNodeCount < minPods) violations.push(`${readyNodeCount} work of ${names.length}`);
-        if (active.length > maxPods) violations.push(`${active.length} for ${names.length} nodes`);
+        if (readyNodeCount < minPods)
+          violations.push(`only ${readyNodeCount} of ${names.length} nodes have a ready pod`);
+        if (active.length > maxPods)
+          violations.push(`${active.length} active pods on ${names.length} nodes exceed maxSurge`);
       };
       await change(setImageTag(2));
       const stopFaultsAgain = injectFaults(fixture);

@@ -38,12 +38,12 @@ peerLinkContract("the real link", async () => ({
 }));
 
 describe("the real link", () => {
-  let lowKeyIdentity: PeerIdentity;
-  let highKeyIdentity: PeerIdentity;
+  let deciderIdentity: PeerIdentity;
+  let followerIdentity: PeerIdentity;
   const closers: (() => unknown)[] = [];
 
   beforeEach(async () => {
-    [lowKeyIdentity, highKeyIdentity] = await twoIdentities();
+    [deciderIdentity, followerIdentity] = await twoIdentities();
   });
   afterEach(async () => {
     for (const close of closers.splice(0).reverse()) await close();
@@ -54,16 +54,16 @@ describe("the real link", () => {
     closers.push(() => node.network.close());
     return node;
   };
-  const wireTo = async (node: Node) => {
-    const wire = await InterruptibleProxy.to(node.network.port);
-    closers.push(() => wire.close());
-    return wire;
+  const startProxyTo = async (node: Node) => {
+    const proxy = await InterruptibleProxy.to(node.network.port);
+    closers.push(() => proxy.close());
+    return proxy;
   };
   const addressOf = (node: Node) => `127.0.0.1:${node.network.port}`;
   const dial = (node: Node, other: Node, address = addressOf(other)) =>
     node.network.setPeers([{ publicKey: other.key, addresses: [address] }]);
   const waitUntilConnected = (...nodes: readonly Node[]) =>
-    until(() => nodes.every(({ events }) => events.at(-1) === "connected"), "the connections");
+    until(() => nodes.every(({ events }) => events.at(-1) === "connected"), "all nodes to connect");
   /** Connects as an admitted peer and sends the hello. The test controls everything after that. */
   const greet = async (node: Node, identity: KeyPair) => {
     const raw = await rawPeer(node.network.port, identity);
@@ -75,14 +75,14 @@ describe("the real link", () => {
   /** Like `greet`, but waits until `node` has chosen this connection as the one to use for the peer. */
   const greetAndWaitUntilChosen = async (node: Node, identity: KeyPair) => {
     const raw = await greet(node, identity);
-    await until(() => raw.messages.some(({ type }) => type === messageTypes.use), "the decision");
+    await until(() => raw.messages.some(({ type }) => type === messageTypes.use), "the node to choose this connection");
     return raw;
   };
 
   test("the log identifies a peer by its name, or by its key if it has none", async () => {
     const [a, b] = [
-      await open(lowKeyIdentity, [highKeyIdentity.publicKeySha256]),
-      await open(highKeyIdentity, [lowKeyIdentity.publicKeySha256]),
+      await open(deciderIdentity, [followerIdentity.publicKeySha256]),
+      await open(followerIdentity, [deciderIdentity.publicKeySha256]),
     ];
     a.network.setPeers([{ publicKey: b.key, addresses: [addressOf(b)], name: "boat" }]);
     await waitUntilConnected(a, b);
@@ -94,7 +94,7 @@ describe("the real link", () => {
     const issueInYear = async (year: number) => {
       const pkiAtYear = realPki({ ...realClock, now: () => Date.UTC(year, 5) }, realRandom);
       const request = { commonName: "n", usages: ["server", "client"] as const, validDays: 1 };
-      return pkiAtYear.issue(await pkiAtYear.createCa("nobody we know", 1), request);
+      return pkiAtYear.issue(await pkiAtYear.createCa("unknown CA", 1), request);
     };
     const [expired, notYetValid] = [await issueInYear(2001), await issueInYear(2090)];
     const infos = await Promise.all([expired, notYetValid].map(({ certificatePem }) => pki.inspect(certificatePem)));
@@ -106,30 +106,33 @@ describe("the real link", () => {
     dial(a, b);
     await waitUntilConnected(a, b);
     expect(a.network.send(b.key, Uint8Array.of(1))).toBe(true);
-    await until(() => b.frames.length === 1, "the frame");
+    await until(() => b.frames.length === 1, "the frame to arrive");
   });
 
   test.skipIf(!canForge)(
     "a certificate without its private key is rejected, from a client and from a server (needs node)",
     async () => {
-      const a = await open(lowKeyIdentity, [highKeyIdentity.publicKeySha256]);
-      const forger = await startForger(highKeyIdentity, a.network.port);
+      const a = await open(deciderIdentity, [followerIdentity.publicKeySha256]);
+      const forger = await startForger(followerIdentity, a.network.port);
       closers.push(() => forger.stop());
-      a.network.setPeers([{ publicKey: highKeyIdentity.publicKeySha256, addresses: [forger.address] }]);
-      await until(() => wasForgerRejected("client", forger) && wasForgerRejected("server", forger), "both refusals");
+      a.network.setPeers([{ publicKey: followerIdentity.publicKeySha256, addresses: [forger.address] }]);
+      await until(
+        () => wasForgerRejected("client", forger) && wasForgerRejected("server", forger),
+        "the forged certificate to be rejected twice",
+      );
       expect(forger.output()).not.toContain("believed");
       expect(a.events).toEqual([]);
-      const member = await open(highKeyIdentity, [lowKeyIdentity.publicKeySha256]);
+      const member = await open(followerIdentity, [deciderIdentity.publicKeySha256]);
       dial(member, a);
       await waitUntilConnected(a, member);
     },
   );
 
   test('unknown peers receive only "not admitted"', async () => {
-    const a = await open(lowKeyIdentity, []);
-    for (const identity of [undefined, highKeyIdentity]) {
+    const a = await open(deciderIdentity, []);
+    for (const identity of [undefined, followerIdentity]) {
       const stranger = await rawPeer(a.network.port, identity);
-      await until(() => stranger.isClosed, "the end of the connection");
+      await until(() => stranger.isClosed, "the connection to close");
       expect(stranger.messages.map(({ type, payload }) => [type, Buffer.from(payload).toString()])).toEqual([
         [messageTypes.bye, "not admitted"],
       ]);
@@ -139,21 +142,21 @@ describe("the real link", () => {
   });
 
   test("a member does not connect to itself", async () => {
-    const a = await open(lowKeyIdentity, [lowKeyIdentity.publicKeySha256, highKeyIdentity.publicKeySha256]);
+    const a = await open(deciderIdentity, [deciderIdentity.publicKeySha256, followerIdentity.publicKeySha256]);
     a.network.setPeers([
-      { publicKey: lowKeyIdentity.publicKeySha256, addresses: [addressOf(a)] },
-      { publicKey: highKeyIdentity.publicKeySha256, addresses: [addressOf(a)] },
+      { publicKey: deciderIdentity.publicKeySha256, addresses: [addressOf(a)] },
+      { publicKey: followerIdentity.publicKeySha256, addresses: [addressOf(a)] },
     ]);
     await until(
       () => a.log.some((line) => line.includes("the peer at this address has a different key")),
-      "the refusal",
+      "the wrong key to be logged",
     );
-    expect(a.network.status().map(({ publicKey }) => publicKey)).toEqual([highKeyIdentity.publicKeySha256]);
+    expect(a.network.status().map(({ publicKey }) => publicKey)).toEqual([followerIdentity.publicKeySha256]);
     expect(a.events).toEqual([]);
   });
 
   test("invalid data closes only the connection that sent it", async () => {
-    const a = await open(lowKeyIdentity, [highKeyIdentity.publicKeySha256]);
+    const a = await open(deciderIdentity, [followerIdentity.publicKeySha256]);
     const sendAndWaitForClose = (bytes: Uint8Array) =>
       new Promise<void>((resolve) => {
         const socket = connect(a.network.port, "127.0.0.1", () => void socket.write(bytes));
@@ -164,33 +167,33 @@ describe("the real link", () => {
     await sendAndWaitForClose(realRandom.bytes(4000));
     await sendAndWaitForClose(Buffer.from("GET / HTTP/1.1\r\nHost: a\r\n\r\n"));
 
-    const beforeHello = await rawPeer(a.network.port, highKeyIdentity);
+    const beforeHello = await rawPeer(a.network.port, followerIdentity);
     beforeHello.write(encodeMessage(messageTypes.data, new Uint8Array(10)));
-    await until(() => beforeHello.isClosed, "the end of the connection");
+    await until(() => beforeHello.isClosed, "the connection to close");
 
     const impossibleLength = Buffer.from([0xff, 0xff, 0xff, 0xff, messageTypes.data]);
     const garbage: [string, Uint8Array][] = [
       ["an impossible length", impossibleLength],
       ["an unknown type", encodeMessage(99, new Uint8Array(3))],
       ["a second hello", encodeMessage(messageTypes.hello, new Uint8Array(3))],
-      ["a decision that is not the peer's to make", encodeMessage(messageTypes.use, new Uint8Array(0))],
+      ["a use message from the follower", encodeMessage(messageTypes.use, new Uint8Array(0))],
       ["a short ping", encodeMessage(messageTypes.ping, new Uint8Array(3))],
       ["random bytes", realRandom.bytes(100_000)],
     ];
     for (const [description, bytes] of garbage) {
-      const member = await greetAndWaitUntilChosen(a, highKeyIdentity);
+      const member = await greetAndWaitUntilChosen(a, followerIdentity);
       member.write(encodeMessage(messageTypes.data, Buffer.from(description)));
       member.write(bytes);
-      await until(() => member.isClosed, `the end of the connection after ${description}`);
+      await until(() => member.isClosed, `the connection to close after ${description}`);
     }
     expect(a.frames.map((frame) => Buffer.from(frame).toString())).toEqual(garbage.map(([description]) => description));
-    const b = await open(highKeyIdentity, [lowKeyIdentity.publicKeySha256]);
+    const b = await open(followerIdentity, [deciderIdentity.publicKeySha256]);
     dial(b, a);
     await waitUntilConnected(a, b);
   });
 
   test("idle unauthenticated connections do not lock a member out", async () => {
-    const a = await open(lowKeyIdentity, [highKeyIdentity.publicKeySha256]);
+    const a = await open(deciderIdentity, [followerIdentity.publicKeySha256]);
     let closedCount = 0;
     let connectedCount = 0;
     for (let number = 0; number < 80; number++) {
@@ -200,18 +203,18 @@ describe("the real link", () => {
       socket.on("close", () => void closedCount++);
       closers.push(() => socket.destroy());
     }
-    await until(() => connectedCount === 80 && closedCount === 16, "the end of those that are too many");
-    const b = await open(highKeyIdentity, [lowKeyIdentity.publicKeySha256]);
+    await until(() => connectedCount === 80 && closedCount === 16, "the excess connections to close");
+    const b = await open(followerIdentity, [deciderIdentity.publicKeySha256]);
     dial(b, a);
     await waitUntilConnected(a, b);
   });
 
   test("a peer with another protocol version is rejected and logged", async () => {
-    const a = await open(lowKeyIdentity, [highKeyIdentity.publicKeySha256]);
-    const newerPeer = await rawPeer(a.network.port, highKeyIdentity);
+    const a = await open(deciderIdentity, [followerIdentity.publicKeySha256]);
+    const newerPeer = await rawPeer(a.network.port, followerIdentity);
     const hello = { version: 2, clusterId: 7n, instance: "", build: "" };
     newerPeer.write(encodeMessage(messageTypes.hello, encodeHello(hello)));
-    await until(() => newerPeer.isClosed, "the end of the connection");
+    await until(() => newerPeer.isClosed, "the connection to close");
     const reason = Buffer.from(
       newerPeer.messages.find(({ type }) => type === messageTypes.bye)?.payload ?? [],
     ).toString();
@@ -221,37 +224,37 @@ describe("the real link", () => {
 
   test("a peer that stops reading has a bounded queue and does not delay other peers", async () => {
     const other = await pki.createPeerIdentity("other");
-    const a = await open(lowKeyIdentity, [highKeyIdentity.publicKeySha256, other.publicKeySha256]);
-    const b = await open(other, [lowKeyIdentity.publicKeySha256]);
+    const a = await open(deciderIdentity, [followerIdentity.publicKeySha256, other.publicKeySha256]);
+    const b = await open(other, [deciderIdentity.publicKeySha256]);
     dial(b, a);
     await waitUntilConnected(a, b);
-    const stuckPeer = await greetAndWaitUntilChosen(a, highKeyIdentity);
+    const stuckPeer = await greetAndWaitUntilChosen(a, followerIdentity);
     stuckPeer.pause();
     const frame = new Uint8Array(64 << 10);
     const fillQueue = () => {
-      while (a.network.send(highKeyIdentity.publicKeySha256, frame)) {
+      while (a.network.send(followerIdentity.publicKeySha256, frame)) {
         // Fill the queue.
       }
     };
     // The kernel's buffers fill first.
     await until(() => {
       fillQueue();
-      return a.network.queuedBytes(highKeyIdentity.publicKeySha256) > maxQueuedBytes - 2 * frame.length;
+      return a.network.queuedBytes(followerIdentity.publicKeySha256) > maxQueuedBytes - 2 * frame.length;
     }, "a full queue");
     for (let number = 0; number < 500; number++) {
       a.network.send(b.key, frame);
-      a.network.send(highKeyIdentity.publicKeySha256, frame);
-      if (number % 50 === 49) await until(() => b.frames.length === number + 1, "the frames");
+      a.network.send(followerIdentity.publicKeySha256, frame);
+      if (number % 50 === 49) await until(() => b.frames.length === number + 1, "the frames to arrive");
     }
-    expect(a.network.queuedBytes(highKeyIdentity.publicKeySha256)).toBeLessThanOrEqual(maxQueuedBytes);
+    expect(a.network.queuedBytes(followerIdentity.publicKeySha256)).toBeLessThanOrEqual(maxQueuedBytes);
   });
 
   test("a peer is dropped only if the network goes silent, not if the peer is idle", async () => {
     const clock = fastClock(10);
-    const a = await open(lowKeyIdentity, [highKeyIdentity.publicKeySha256], clock);
-    const b = await open(highKeyIdentity, [lowKeyIdentity.publicKeySha256], clock);
-    const wire = await wireTo(b);
-    dial(a, b, wire.address);
+    const a = await open(deciderIdentity, [followerIdentity.publicKeySha256], clock);
+    const b = await open(followerIdentity, [deciderIdentity.publicKeySha256], clock);
+    const proxy = await startProxyTo(b);
+    dial(a, b, proxy.address);
     await waitUntilConnected(a, b);
     const idleUntilMs = clock.monotonicMs() + 10_000;
     await until(() => clock.monotonicMs() > idleUntilMs, "10 s of idleness");
@@ -260,25 +263,25 @@ describe("the real link", () => {
       // Block the event loop.
     }
     const settleUntilMs = clock.monotonicMs() + 2000;
-    await until(() => clock.monotonicMs() > settleUntilMs, "two seconds");
+    await until(() => clock.monotonicMs() > settleUntilMs, "2 s to pass");
     expect([a.events, b.events]).toEqual([["connected"], ["connected"]]);
     expect(a.network.status()[0]?.roundTripMs).toBeGreaterThan(0);
 
-    wire.cut();
-    await until(() => a.events.length > 1 && b.events.length > 1, "the silence");
+    proxy.cut();
+    await until(() => a.events.length > 1 && b.events.length > 1, "the silent peer to be dropped");
     await waitUntilConnected(a, b);
     expect(a.events).toEqual(["connected", "disconnected", "connected"]);
   });
 
   test("a silent peer is dropped after three seconds, even if a second connection is waiting", async () => {
     const { clock, tick } = manualHeartbeatClock();
-    const a = await open(lowKeyIdentity, [highKeyIdentity.publicKeySha256], clock);
+    const a = await open(deciderIdentity, [followerIdentity.publicKeySha256], clock);
     // Neither connection responds to pings.
-    const first = await greetAndWaitUntilChosen(a, highKeyIdentity);
+    const first = await greetAndWaitUntilChosen(a, followerIdentity);
     const pings = () => first.messages.filter(({ type }) => type === messageTypes.ping).length;
     await until(() => pings() === 1, "the first ping");
-    await greet(a, highKeyIdentity);
-    await until(() => pings() === 2, "the question whether the first one lives");
+    await greet(a, followerIdentity);
+    await until(() => pings() === 2, "a second ping on the first connection");
     let silentMs = 0;
     while (a.network.status()[0]?.connected === true && silentMs < 10_000) {
       tick();
@@ -294,37 +297,37 @@ describe("the real link", () => {
       ...fast,
       schedule: (delayMs, callback) =>
         fast.schedule(delayMs, () => {
-          a.network.send(highKeyIdentity.publicKeySha256, new Uint8Array(100));
+          a.network.send(followerIdentity.publicKeySha256, new Uint8Array(100));
           queueMicrotask(() => queueMicrotask(callback));
         }),
     };
-    const a = await open(lowKeyIdentity, [highKeyIdentity.publicKeySha256], clock);
-    const b = await open(highKeyIdentity, [lowKeyIdentity.publicKeySha256], fast);
-    const wire = await wireTo(b);
-    dial(a, b, wire.address);
+    const a = await open(deciderIdentity, [followerIdentity.publicKeySha256], clock);
+    const b = await open(followerIdentity, [deciderIdentity.publicKeySha256], fast);
+    const proxy = await startProxyTo(b);
+    dial(a, b, proxy.address);
     await waitUntilConnected(a, b);
-    wire.cut();
-    await until(() => a.events.length > 1, "the silence");
+    proxy.cut();
+    await until(() => a.events.length > 1, "the silent peer to be dropped");
   });
 
   test("a peer that reads slowly and sends nothing is not dropped", async () => {
     const clock = fastClock(10);
-    const a = await open(lowKeyIdentity, [highKeyIdentity.publicKeySha256], clock);
-    const slowPeer = await greetAndWaitUntilChosen(a, highKeyIdentity);
+    const a = await open(deciderIdentity, [followerIdentity.publicKeySha256], clock);
+    const slowPeer = await greetAndWaitUntilChosen(a, followerIdentity);
     const frame = new Uint8Array(256 << 10);
     const endMs = clock.monotonicMs() + 10_000;
     let polls = 0;
     await until(() => {
-      while (a.network.send(highKeyIdentity.publicKeySha256, frame)) {
+      while (a.network.send(followerIdentity.publicKeySha256, frame)) {
         // Keep the queue full.
       }
       if (polls++ % 20 === 0) slowPeer.resume();
       else slowPeer.pause();
       return clock.monotonicMs() > endMs;
-    }, "10 s");
+    }, "10 s to pass");
     expect(a.events).toEqual(["connected"]);
     slowPeer.pause();
-    await until(() => a.events.length > 1, "the silence");
+    await until(() => a.events.length > 1, "the silent peer to be dropped");
   });
 
   for (const [role, reversed] of [
@@ -333,57 +336,57 @@ describe("the real link", () => {
   ] as const) {
     test(`a restarted peer replaces its dead connection at once, on ${role}`, async () => {
       const [localIdentity, peerIdentity] = reversed
-        ? [highKeyIdentity, lowKeyIdentity]
-        : [lowKeyIdentity, highKeyIdentity];
+        ? [followerIdentity, deciderIdentity]
+        : [deciderIdentity, followerIdentity];
       // Without ticks the old connection never times out, so only the new instance ID can replace it.
       const a = await open(localIdentity, [peerIdentity.publicKeySha256], manualHeartbeatClock().clock);
       const b = await open(peerIdentity, [localIdentity.publicKeySha256]);
-      const wire = await wireTo(a);
-      dial(b, a, wire.address);
+      const proxy = await startProxyTo(a);
+      dial(b, a, proxy.address);
       await waitUntilConnected(a, b);
-      wire.cut();
+      proxy.cut();
       const restartedPeer = await open(peerIdentity, [localIdentity.publicKeySha256]);
       dial(restartedPeer, a);
       await waitUntilConnected(restartedPeer);
-      await until(() => a.events.length === 3, "the new connection");
+      await until(() => a.events.length === 3, "the peer to reconnect");
       expect(a.events).toEqual(["connected", "disconnected", "connected"]);
       a.network.send(b.key, Uint8Array.of(1));
-      await until(() => restartedPeer.frames.length === 1, "the frame");
+      await until(() => restartedPeer.frames.length === 1, "the frame to arrive");
     });
 
     test(`a half-open connection is replaced although ${role} has not noticed the failure`, async () => {
       const [localIdentity, peerIdentity] = reversed
-        ? [highKeyIdentity, lowKeyIdentity]
-        : [lowKeyIdentity, highKeyIdentity];
+        ? [followerIdentity, deciderIdentity]
+        : [deciderIdentity, followerIdentity];
       const a = await open(localIdentity, [peerIdentity.publicKeySha256]);
       const b = await open(peerIdentity, [localIdentity.publicKeySha256]);
-      const wire = await wireTo(a);
-      dial(b, a, wire.address);
+      const proxy = await startProxyTo(a);
+      dial(b, a, proxy.address);
       await waitUntilConnected(a, b);
-      wire.resetClientSide();
-      await until(() => b.events.length === 3, "the new connection");
-      await until(() => a.events.length === 3, "the new connection");
+      proxy.resetClientSide();
+      await until(() => b.events.length === 3, "the peer to reconnect");
+      await until(() => a.events.length === 3, "the peer to reconnect");
       expect([a.events, b.events]).toEqual([
         ["connected", "disconnected", "connected"],
         ["connected", "disconnected", "connected"],
       ]);
       b.network.send(a.key, Uint8Array.of(1));
-      await until(() => a.frames.length === 1, "the frame");
+      await until(() => a.frames.length === 1, "the frame to arrive");
     });
   }
 
   test("private keys are validated but never logged", async () => {
-    await expect(openNode({ ...lowKeyIdentity, privateKeyPem: highKeyIdentity.privateKeyPem }, [])).rejects.toThrow(
+    await expect(openNode({ ...deciderIdentity, privateKeyPem: followerIdentity.privateKeyPem }, [])).rejects.toThrow(
       "Cannot use this server's peer certificate: the private key does not match the certificate",
     );
-    await expect(openNode({ ...lowKeyIdentity, privateKeyPem: "torn" }, [])).rejects.toThrow(
+    await expect(openNode({ ...deciderIdentity, privateKeyPem: "torn" }, [])).rejects.toThrow(
       "Cannot use this server's peer certificate",
     );
-    const a = await open(lowKeyIdentity, [highKeyIdentity.publicKeySha256]);
-    const b = await open(highKeyIdentity, [lowKeyIdentity.publicKeySha256]);
+    const a = await open(deciderIdentity, [followerIdentity.publicKeySha256]);
+    const b = await open(followerIdentity, [deciderIdentity.publicKeySha256]);
     dial(a, b);
     await waitUntilConnected(a, b);
-    const secret = lowKeyIdentity.privateKeyPem.split("\n")[1] ?? "";
+    const secret = deciderIdentity.privateKeyPem.split("\n")[1] ?? "";
     expect([...a.log, ...b.log].join("\n")).not.toContain(secret.slice(0, 20));
   });
 });

@@ -3,7 +3,7 @@ import type { HttpHeaderChange, HttpRoute } from "../../../ingress/http_state.ts
 import type { AccessLog } from "./access_log.ts";
 import type { Deadlines, Expiring } from "./deadlines.ts";
 import { type Decision, type DecisionDependencies, decide } from "./decision.ts";
-import type { Edge } from "./edge/edge.ts";
+import type { SharedListenerState } from "./edge/edge.ts";
 import { errorPage, type LocalResponse } from "./error_pages.ts";
 import { timeoutOf, type Wait } from "./exchange_timeouts.ts";
 import { checkedHead } from "./filters/filtered_head.ts";
@@ -31,7 +31,7 @@ export interface ExchangeDependencies extends DecisionDependencies {
   readonly monotonicMs: () => number;
   /** The wall clock. */
   readonly nowMs: () => number;
-  readonly edge: Pick<Edge, "settings" | "warn" | "clock">;
+  readonly edge: Pick<SharedListenerState, "settings" | "warn" | "clock">;
   readonly deadlines: Deadlines;
   readonly accessLog: AccessLog;
 }

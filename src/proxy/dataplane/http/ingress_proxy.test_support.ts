@@ -10,7 +10,7 @@ import { realRandom } from "../../../env/real/random.ts";
 import type { HttpSettings } from "../../../ingress/http_settings.ts";
 import type { HttpBackend, HttpCertificate, HttpListener, HttpRoute, HttpState } from "../../../ingress/http_state.ts";
 import { IngressProxy } from "./ingress_proxy.ts";
-import type { Wires } from "./transport/wire.ts";
+import type { SocketProvider } from "./transport/wire.ts";
 import { bunWires } from "./transport/wire_bun.ts";
 
 export const address = "127.0.0.1";
@@ -51,7 +51,7 @@ export class HttpBench {
   /** The path of the access log. Its directory does not exist until a test creates it. */
   readonly accessLogPath = join(tmpdir(), `wherry-http-${process.pid}-${benchCount++}`, "access.log");
 
-  constructor(wires: Wires = bunWires, clock: Clock = realClock) {
+  constructor(wires: SocketProvider = bunWires, clock: Clock = realClock) {
     this.ingressProxy = new IngressProxy({
       wires,
       clock,

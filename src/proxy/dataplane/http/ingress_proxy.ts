@@ -8,7 +8,7 @@ import { AccessControl } from "./access/access_control.ts";
 import { AccessLog } from "./access_log.ts";
 import { Deadlines } from "./deadlines.ts";
 import { decide } from "./decision.ts";
-import { Edge } from "./edge/edge.ts";
+import { SharedListenerState } from "./edge/edge.ts";
 import type { ExchangeDependencies } from "./exchange.ts";
 import { createRequestIdGenerator } from "./filters/forwarded.ts";
 import { Listener, type ListenerOptions } from "./listener.ts";
@@ -18,13 +18,13 @@ import { RouteTable } from "./routing/route_table.ts";
 import { Certificates, KeyPairs } from "./tls/certificates.ts";
 import { ClientTrusts } from "./tls/client_trust.ts";
 import { createSelfSigned } from "./tls/self_signed.ts";
-import type { KeyPair, Wires } from "./transport/wire.ts";
+import type { KeyPair, SocketProvider } from "./transport/wire.ts";
 import { BackendResolver, type Lookup } from "./upstream/backend_resolver.ts";
 import { Endpoints } from "./upstream/endpoints.ts";
 import { RestrictedTargets } from "./upstream/restricted_targets.ts";
 
 export interface IngressProxyOptions {
-  readonly wires: Wires;
+  readonly wires: SocketProvider;
   readonly clock: Clock;
   readonly random: Random;
   readonly log: Log;
@@ -57,7 +57,7 @@ export class IngressProxy implements HttpServer {
   /** Listeners that accept no new clients but still have connections. */
   readonly #draining = new Set<Listener>();
   readonly #keyPairs: KeyPairs;
-  readonly #edge: Edge;
+  readonly #edge: SharedListenerState;
   #certificates: Certificates;
   #selfSignedPair: KeyPair | undefined;
   #retryTimer: Timer | undefined;
@@ -65,7 +65,7 @@ export class IngressProxy implements HttpServer {
   constructor(options: IngressProxyOptions) {
     const { wires, clock, random, log, budget, lookup } = options;
     this.#options = options;
-    const edge = new Edge(clock, log, budget);
+    const edge = new SharedListenerState(clock, log, budget);
     this.#edge = edge;
     wires.onInternalError((error) =>
       log.error("reset a connection after an internal error in the ingress proxy", {

@@ -3,7 +3,7 @@ import type { HttpListener } from "../../../ingress/http_state.ts";
 import { Http1Client } from "./edge/client_http1.ts";
 import { Http2Client } from "./edge/client_http2.ts";
 import { ClientLink, type ClientOwner, type LinkOwner } from "./edge/client_link.ts";
-import type { Edge } from "./edge/edge.ts";
+import type { SharedListenerState } from "./edge/edge.ts";
 import { Exchange, type ExchangeDependencies } from "./exchange.ts";
 import type { Client, ClientConnection, ClientEvents, ClientRequest, PublicListener } from "./interfaces.ts";
 import {
@@ -17,11 +17,11 @@ import type { LiveRoute } from "./routing/live_route.ts";
 import type { RouteTable } from "./routing/route_table.ts";
 import { ClientTrusts } from "./tls/client_trust.ts";
 import { backendFor, findByServerName, type TlsRouteTable, TlsStream } from "./tls_routes.ts";
-import type { AcceptedWire, KeyPair, WireListening, Wires } from "./transport/wire.ts";
+import type { AcceptedWire, KeyPair, SocketProvider, WireListening } from "./transport/wire.ts";
 
 export interface ListenerOptions {
-  readonly wires: Wires;
-  readonly edge: Edge;
+  readonly wires: SocketProvider;
+  readonly edge: SharedListenerState;
   readonly dependencies: ExchangeDependencies;
   readonly keyPairFor: (serverName: string) => KeyPair;
   /** The routes of port 443 or of port 80. */

@@ -1,10 +1,10 @@
 /** Takes a backup on a server, like `wherry backup now`, with the destination and key of the backup schedule. */
 import { lightWorkFactor } from "../../../additions/backup/encryption.ts";
 import { saveBackup } from "../../../additions/backup/save.ts";
-import { checkDestination, recordBackup } from "../../../additions/volumes/backup/destination_history.ts";
+import { addBackupToHistory, checkDestination } from "../../../additions/volumes/backup/destination_history.ts";
 import { prepareVolumeBackup } from "../../../additions/volumes/backup/prepare_backup.ts";
 import {
-  describeGaps,
+  describeMissingData,
   describeOutcome,
   describeProgress,
   verdictOf,
@@ -64,9 +64,9 @@ export async function prepareBackup(context: BackupContext): Promise<{ subject: 
     if (volumeData === undefined) return true;
     showProgress({ text: "Saving volumes" });
     const report = await volumeData.save(name);
-    for (const { severity, text } of describeGaps(report)) await (severity === "note" ? print : warn)(text);
+    for (const { severity, text } of describeMissingData(report)) await (severity === "note" ? print : warn)(text);
     if (volumeData.hasVolumeData)
-      await destinations.use(schedule, (destination) => recordBackup(client, destination, name));
+      await destinations.use(schedule, (destination) => addBackupToHistory(client, destination, name));
     return verdictOf(report) === "saved";
   };
   return { subject: `to ${to}`, work };

@@ -17,7 +17,7 @@ import type { ChosenSnapshot } from "../../../additions/volumes/restore/contents
 import type { RestoreContext, RestoreSource } from "../../../additions/volumes/restore/context.ts";
 import { parseNodeMap } from "../../../additions/volumes/restore/node_map.ts";
 import { describeProgress } from "../../../additions/volumes/restore/progress.ts";
-import { DataRestore, dataOf } from "../../../additions/volumes/restore/restore_data.ts";
+import { chooseSnapshotFor, DataRestore } from "../../../additions/volumes/restore/restore_data.ts";
 import { labelOf } from "../../../additions/volumes/restore/restore_namespace.ts";
 import { objectsOfKind } from "../../../additions/volumes/restore/saved_inventory.ts";
 import { readSource } from "../../../additions/volumes/restore/source.ts";
@@ -122,7 +122,7 @@ export async function backupContents(
   try {
     const saved = savedClaims.length > 0 ? (await openData(context, source))?.readNamespace(namespace) : undefined;
     for (const item of saved?.items ?? [])
-      if (saved && item.claim) snapshotByClaim.set(item.claim.metadata.name, dataOf(saved, item));
+      if (saved && item.claim) snapshotByClaim.set(item.claim.metadata.name, chooseSnapshotFor(saved, item));
   } catch (error) {
     dataProblem = describeError(error);
   }

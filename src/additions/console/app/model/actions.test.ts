@@ -1,8 +1,8 @@
 import { expect, test } from "bun:test";
 import { changeRequestOf, commandsOf, labelAction, verbsOf } from "./actions.ts";
 
-const deployments = { group: "apps/v1", plural: "deployments" };
-const nodes = { group: "v1", plural: "nodes" };
+const deployments = { groupVersion: "apps/v1", plural: "deployments" };
+const nodes = { groupVersion: "v1", plural: "nodes" };
 
 test("an action yields one command per namespace, quoted for the shell", () => {
   const targets = [
@@ -15,7 +15,7 @@ test("an action yields one command per namespace, quoted for the shell", () => {
     "wherry scale deployments.apps b --replicas=0 -n bank",
   ]);
   expect(commandsOf({ verb: "cordon" }, nodes, [{ name: "n1" }, { name: "n2" }])).toEqual(["wherry cordon n1 n2"]);
-  expect(commandsOf({ verb: "delete" }, { group: "v1", plural: "x" }, [{ name: "a b;c" }])).toEqual([
+  expect(commandsOf({ verb: "delete" }, { groupVersion: "v1", plural: "x" }, [{ name: "a b;c" }])).toEqual([
     "wherry delete x 'a b;c'",
   ]);
 });
@@ -24,7 +24,7 @@ test("a deletion cascades to dependents and has a UID precondition", () => {
   expect(
     changeRequestOf(
       { verb: "delete" },
-      { group: "batch/v1", plural: "jobs" },
+      { groupVersion: "batch/v1", plural: "jobs" },
       { name: "a", namespace: "shop", uid: "1" },
     ),
   ).toMatchObject({
@@ -39,7 +39,7 @@ test("a deletion cascades to dependents and has a UID precondition", () => {
 
 test("a kind offers only the actions that it supports, and labels use kubectl's syntax", () => {
   expect(verbsOf(deployments, ["patch", "delete"])).toEqual(["restart", "scale", "label", "delete"]);
-  expect(verbsOf({ group: "metrics.k8s.io/v1beta1", plural: "nodes" }, ["list"])).toEqual([]);
+  expect(verbsOf({ groupVersion: "metrics.k8s.io/v1beta1", plural: "nodes" }, ["list"])).toEqual([]);
   expect(["a.io/b=c", "a-", "a=", "a", "=b", "a=b c"].map(labelAction)).toEqual([
     { verb: "label", key: "a.io/b", value: "c" },
     { verb: "label", key: "a", value: null },

@@ -7,14 +7,14 @@ import { pathOf } from "./paths.ts";
 
 export interface Resource {
   /** The API group and version, such as "apps/v1" or "v1". */
-  readonly group: string;
+  readonly groupVersion: string;
   readonly plural: string;
 }
 
 const groupVersionByType: Readonly<Record<string, string>> = { pod: "v1", job: "batch/v1", cronjob: "batch/v1" };
 
 export const resourceOf = (typeName: string): Resource => ({
-  group: groupVersionByType[typeName] ?? "apps/v1",
+  groupVersion: groupVersionByType[typeName] ?? "apps/v1",
   plural: `${typeName}s`,
 });
 
@@ -43,8 +43,8 @@ export interface ChangeRequest {
 /**
  * The resource's name in commands, such as "deployments.apps". It includes the group, because plurals are not unique.
  */
-export function qualifiedResourceName({ group, plural }: Resource): string {
-  return group.includes("/") ? `${plural}.${group.split("/")[0]}` : plural;
+export function qualifiedResourceName({ groupVersion, plural }: Resource): string {
+  return groupVersion.includes("/") ? `${plural}.${groupVersion.split("/")[0]}` : plural;
 }
 
 const extraVerbs: Readonly<Record<string, readonly Verb[]>> = {
@@ -72,10 +72,10 @@ export function labelAction(text: string): Action | undefined {
 
 export function changeRequestOf(
   action: Action,
-  { group, plural }: Resource,
+  { groupVersion, plural }: Resource,
   { name, namespace, uid }: Target,
 ): ChangeRequest {
-  const path = pathOf(group, plural, namespace || undefined, name);
+  const path = pathOf(groupVersion, plural, namespace || undefined, name);
   const patch = (body: unknown, subresource = ""): ChangeRequest => ({
     method: "PATCH",
     path: path + subresource,

@@ -34,12 +34,12 @@ test("each listable kind appears once, in its group's preferred version", () => 
   };
   expect(kindsOf(core, undefined, groups)).toEqual([
     {
-      group: "autoscaling/v2",
+      groupVersion: "autoscaling/v2",
       plural: "horizontalpodautoscalers",
       kind: "HorizontalPodAutoscaler",
       isNamespaced: true,
       verbs: ["list"],
     },
-    { group: "v1", plural: "pods", kind: "Pod", isNamespaced: true, verbs: ["list"] },
+    { groupVersion: "v1", plural: "pods", kind: "Pod", isNamespaced: true, verbs: ["list"] },
   ]);
 });

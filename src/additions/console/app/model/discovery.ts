@@ -18,7 +18,7 @@ export const discoveryMediaType = "application/json;g=apidiscovery.k8s.io;v=v2;a
 
 export interface ServedKind {
   /** The API group and version, such as "apps/v1" or "v1". */
-  readonly group: string;
+  readonly groupVersion: string;
   readonly plural: string;
   readonly kind: string;
   readonly isNamespaced: boolean;
@@ -34,7 +34,7 @@ export function kindsOf(...responses: readonly (Discovery | undefined)[]): Serve
         const key = `${resource}.${metadata?.name ?? ""}`;
         if (!verbs.includes("list") || found.has(key)) continue;
         found.set(key, {
-          group: metadata?.name ? `${metadata.name}/${version}` : version,
+          groupVersion: metadata?.name ? `${metadata.name}/${version}` : version,
           plural: resource,
           kind: responseKind?.kind ?? resource,
           isNamespaced: scope === "Namespaced",

@@ -50,7 +50,7 @@ export const linkToProject = (app: AppIdentity) =>
   `#/project/${[app.namespace, projectOf(app).name].map(encodeURIComponent).join("/")}`;
 
 export function workloadRef({ typeName, kind, namespace, name }: App): ObjectRef {
-  return { apiVersion: resourceOf(typeName).group, kind, namespace, name };
+  return { apiVersion: resourceOf(typeName).groupVersion, kind, namespace, name };
 }
 
 /** The addresses at which the apps are reached from outside the cluster. */

@@ -13,7 +13,7 @@ import { KindSelect, useKinds } from "./kind_select.tsx";
 
 interface BrowseProps {
   readonly namespace: string | undefined;
-  readonly group: string;
+  readonly groupVersion: string;
   readonly plural: string;
   readonly nowMs: number;
 }
@@ -21,11 +21,11 @@ interface BrowseProps {
 const { browse: texts } = strings;
 
 /** A live table of any resource type, including custom resources. */
-export function Browse({ namespace, group, plural, nowMs }: BrowseProps) {
+export function Browse({ namespace, groupVersion, plural, nowMs }: BrowseProps) {
   const { kinds, isLoaded, failure } = useKinds();
   const [filter, setFilter] = useState("");
   const [selector, setSelector] = useState("");
-  const selectedKind = kinds.find((kind) => kind.group === group && kind.plural === plural);
+  const selectedKind = kinds.find((kind) => kind.groupVersion === groupVersion && kind.plural === plural);
   const isUnknown = selectedKind === undefined && isLoaded;
   // While discovery is loading, assume that the kind can be created, because the user can already click the Create
   // link.
@@ -33,13 +33,13 @@ export function Browse({ namespace, group, plural, nowMs }: BrowseProps) {
   return (
     <div class="browse">
       <PageHeader title={texts.title}>
-        <a class="button" href={isCreatable ? linkTo("create", group, plural) : linkTo("create")}>
+        <a class="button" href={isCreatable ? linkTo("create", groupVersion, plural) : linkTo("create")}>
           <Icon name="plus" />
           {texts.create}
         </a>
       </PageHeader>
       <div class="bar">
-        <KindSelect route="browse" kinds={kinds} group={group} plural={plural} />
+        <KindSelect route="browse" kinds={kinds} groupVersion={groupVersion} plural={plural} />
         <Search name={texts.filter} value={filter} set={setFilter} />
         <input
           type="search"
@@ -49,10 +49,10 @@ export function Browse({ namespace, group, plural, nowMs }: BrowseProps) {
         />
       </div>
       <Failure failure={failure} />
-      {isUnknown && <Empty icon="search" title={texts.noKind(plural, group)} />}
+      {isUnknown && <Empty icon="search" title={texts.noKind(plural, groupVersion)} />}
       {selectedKind !== undefined && (
         <KindTable
-          key={`${group} ${plural} ${namespace}`}
+          key={`${groupVersion} ${plural} ${namespace}`}
           kind={selectedKind}
           namespace={selectedKind.isNamespaced ? namespace : undefined}
           filter={filter}
@@ -72,7 +72,10 @@ interface KindTableProps extends Pick<BrowseProps, "namespace" | "nowMs"> {
 
 function KindTable({ kind, namespace, filter, selector, nowMs }: KindTableProps) {
   const query = selector === "" ? "" : `?labelSelector=${encodeURIComponent(selector)}`;
-  const { items, columns, loaded, failure } = useLive<Row>(pathOf(kind.group, kind.plural, namespace) + query, "table");
+  const { items, columns, loaded, failure } = useLive<Row>(
+    pathOf(kind.groupVersion, kind.plural, namespace) + query,
+    "table",
+  );
   const showsNamespace = kind.isNamespaced && namespace === undefined;
   const [order, setOrder] = useState<Order>({ column: showsNamespace ? -1 : 0, isDescending: false });
   const [selectedKeys, setSelectedKeys] = useState<ReadonlySet<string>>(new Set());
@@ -127,7 +130,7 @@ function KindTable({ kind, namespace, filter, selector, nowMs }: KindTableProps)
           <tbody>
             {shownRows.map((row) => {
               const [key, { metadata }] = [keyOfRow(row), row];
-              const link = linkTo("object", kind.group, kind.plural, metadata.namespace ?? "", metadata.name);
+              const link = linkTo("object", kind.groupVersion, kind.plural, metadata.namespace ?? "", metadata.name);
               return (
                 <tr key={key}>
                   <td class="mark">

@@ -44,7 +44,7 @@ export function Editor(props: EditorProps) {
   const [validation, setValidation] = useState<ValidationResult>({ state: "checking", problems: [] });
   useEffect(() => {
     // If the OpenAPI document cannot be read, only the server validates.
-    void read<OpenApi>(`/openapi/v3/${resource.group === "v1" ? "api" : "apis"}/${resource.group}`)
+    void read<OpenApi>(`/openapi/v3/${resource.groupVersion === "v1" ? "api" : "apis"}/${resource.groupVersion}`)
       .catch(() => ({}))
       .then((document) => setSchemas(new FieldSchemas(document, kind)));
   }, []);
@@ -170,7 +170,11 @@ function Explanation({ resource, schemas, keys }: ExplanationProps) {
       {schema.enum !== undefined && <p>{texts.oneOf(schema.enum)}</p>}
       {required.length > 0 && <p>{texts.required(required)}</p>}
       <Command
-        line={command(["explain", [resource.plural, ...describedPath].join("."), `--api-version=${resource.group}`])}
+        line={command([
+          "explain",
+          [resource.plural, ...describedPath].join("."),
+          `--api-version=${resource.groupVersion}`,
+        ])}
       />
     </div>
   );

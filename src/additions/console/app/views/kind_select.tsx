@@ -16,24 +16,26 @@ interface KindSelectProps {
   readonly route: string;
   readonly kinds: readonly ServedKind[];
   /** The selected kind's apiVersion, such as "v1" or "apps/v1". */
-  readonly group: string;
+  readonly groupVersion: string;
   readonly plural: string;
 }
 
-export function KindSelect({ route, kinds, group, plural }: KindSelectProps) {
+export function KindSelect({ route, kinds, groupVersion, plural }: KindSelectProps) {
   return (
     <select
       class="kinds"
       aria-label={strings.browse.kinds}
-      value={`${group} ${plural}`}
+      value={`${groupVersion} ${plural}`}
       onChange={({ currentTarget }) => {
         location.hash = linkTo(route, ...currentTarget.value.split(" "));
       }}
     >
-      {!kinds.some((kind) => kind.group === group && kind.plural === plural) && <option value={`${group} ${plural}`} />}
+      {!kinds.some((kind) => kind.groupVersion === groupVersion && kind.plural === plural) && (
+        <option value={`${groupVersion} ${plural}`} />
+      )}
       {kinds.map((kind) => (
-        <option key={`${kind.group} ${kind.plural}`} value={`${kind.group} ${kind.plural}`}>
-          {kind.kind} {kind.group === "v1" ? "" : `(${kind.group})`}
+        <option key={`${kind.groupVersion} ${kind.plural}`} value={`${kind.groupVersion} ${kind.plural}`}>
+          {kind.kind} {kind.groupVersion === "v1" ? "" : `(${kind.groupVersion})`}
         </option>
       ))}
     </select>

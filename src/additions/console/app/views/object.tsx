@@ -14,7 +14,7 @@ import { KeysForm } from "./settings/keys_form.tsx";
 
 interface ObjectProps {
   /** The group and version, such as "apps/v1" or "v1". */
-  readonly group: string;
+  readonly groupVersion: string;
   readonly plural: string;
   readonly namespace: string;
   readonly name: string;
@@ -30,9 +30,9 @@ interface Draft {
 }
 
 /** Shows and edits one object as YAML. As with `kubectl edit`, only the changes are sent. */
-export function ObjectView({ group, plural, namespace, name }: ObjectProps) {
-  const resource = { group, plural };
-  const path = pathOf(group, plural, namespace || undefined, name);
+export function ObjectView({ groupVersion, plural, namespace, name }: ObjectProps) {
+  const resource = { groupVersion, plural };
+  const path = pathOf(groupVersion, plural, namespace || undefined, name);
   const { value, failure, refresh } = usePolled<AnyObject>(withoutQuorum(path), 3000);
   const [draft, setDraft] = useState<Draft>();
   const [outcome, setOutcome] = useState<ApiFailure | string>();
@@ -70,7 +70,7 @@ export function ObjectView({ group, plural, namespace, name }: ObjectProps) {
     const question = { title: title(value?.kind ?? plural, name), text: consequences, verb: verbs.delete };
     if (!(await confirmAction({ ...question, typeToConfirm: holdsData ? name : undefined }))) return;
     applyChange(changeRequestOf({ verb: "delete" }, resource, target)).then(() => {
-      location.hash = linkTo("browse", group, plural);
+      location.hash = linkTo("browse", groupVersion, plural);
     }, setOutcome);
   };
   const equivalentCommand =
@@ -81,7 +81,7 @@ export function ObjectView({ group, plural, namespace, name }: ObjectProps) {
   return (
     <>
       <PageHeader
-        back={{ title: plural, href: linkTo("browse", group, plural) }}
+        back={{ title: plural, href: linkTo("browse", groupVersion, plural) }}
         title={name}
         subtitle={[value?.kind, namespace && strings.apps.inNamespace(namespace)].filter(Boolean).join(" ")}
       >
@@ -116,7 +116,7 @@ export function ObjectView({ group, plural, namespace, name }: ObjectProps) {
       {draft === undefined ? (
         value !== undefined && (
           <>
-            {group === "v1" && (value.kind === "Secret" || value.kind === "ConfigMap") && (
+            {groupVersion === "v1" && (value.kind === "Secret" || value.kind === "ConfigMap") && (
               <KeysForm key={path} kind={value.kind} namespace={namespace} name={name} />
             )}
             <pre class="manifest">{yaml}</pre>

@@ -21,7 +21,7 @@ import { errorLines } from "../restic_errors.ts";
 import { type ResticCommand, runRestic } from "./restic_process.ts";
 import {
   chooseStreamedFiles,
-  digHoles,
+  punchHoles,
   readSparseFiles,
   type SparseFile,
   type StreamedFile,
@@ -61,14 +61,14 @@ const Snapshots = z
   )
   .nullable();
 const Entry = z.object({ path: z.string(), type: z.string(), size: z.number().default(0) });
-const Status = z.object({
+const StatusMessage = z.object({
   message_type: z.literal("status"),
   seconds_elapsed: z.number().default(0),
   total_bytes: z.number().optional(),
   bytes_done: z.number().optional(),
   bytes_restored: z.number().optional(),
 });
-const Summary = z.object({
+const SummaryMessage = z.object({
   message_type: z.literal("summary"),
   snapshot_id: z.string(),
   total_bytes_processed: z.number().default(0),
@@ -171,7 +171,7 @@ class OpenRepository implements ResticRepository {
     ];
     const args = ["restore", "--no-lock", "--json", "--verify", `--target=${target}`, ...flags, "--", snapshot.id];
     await this.#run(args, {}, (message) => reportProgress(message, onProgress));
-    for (const file of sparseInfo.files) if (isWanted(file.path)) await digHoles(target + file.path);
+    for (const file of sparseInfo.files) if (isWanted(file.path)) await punchHoles(target + file.path);
   }
 
   async ls(snapshot: Snapshot, path: string): Promise<SnapshotEntry[]> {
@@ -261,14 +261,14 @@ class OpenRepository implements ResticRepository {
     const { tags, parentId, onProgress } = options;
     const flags = [...tags.map((tag) => `--tag=${tag}`), ...(parentId === undefined ? [] : [`--parent=${parentId}`])];
     const signal = AbortSignal.any([this.#context.signal, ...(options.signal ? [options.signal] : [])]);
-    let summary: z.infer<typeof Summary> | undefined;
+    let summary: z.infer<typeof SummaryMessage> | undefined;
     let unreadable: string | undefined;
     const onIncomplete = (stderr: string) => {
       unreadable = errorLines(stderr)[0] ?? "a file cannot be read";
     };
     await this.#run(["backup", "--json", ...flags, ...source], { ...invocation, signal, onIncomplete }, (message) => {
       reportProgress(message, onProgress);
-      summary = Summary.safeParse(message).data ?? summary;
+      summary = SummaryMessage.safeParse(message).data ?? summary;
     });
     if (summary === undefined) throw new ResticError("Failed", "restic backup did not report a snapshot");
     this.#hasBackedUp = true;
@@ -313,7 +313,7 @@ class OpenRepository implements ResticRepository {
 }
 
 function reportProgress(message: unknown, onProgress: BackupOptions["onProgress"]): void {
-  const { data } = Status.safeParse(message);
+  const { data } = StatusMessage.safeParse(message);
   if (data === undefined) return;
   const doneBytes = data.bytes_done ?? data.bytes_restored ?? 0;
   onProgress?.({ doneBytes, totalBytes: data.total_bytes, elapsedSeconds: data.seconds_elapsed });

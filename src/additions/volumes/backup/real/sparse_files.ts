@@ -152,7 +152,7 @@ function dataRanges(chunk: Uint8Array, position: number): [start: number, end: n
 /**
  * Punches holes where restic has written blocks of zeros. Does nothing on a file system without sparse file support.
  */
-export async function digHoles(path: string): Promise<void> {
+export async function punchHoles(path: string): Promise<void> {
   // The file may not be found, because restic alters a name that is not valid UTF-8 in its output.
   const originalStats = await lstat(path, { bigint: true }).catch(() => undefined);
   if (originalStats === undefined || !originalStats.isFile()) return;

@@ -139,11 +139,11 @@ describe.skipIf(!hasDocker)("with containers (needs Docker)", () => {
     const waitForWrite = (before = logSize()) => until(() => logSize() > before);
     await waitForWrite();
     const order = (end: number | "kill") => [{ podUid: pod.uid, epochs: "data=1", until: end }];
-    return { runtime, id, uid: pod.uid, startWriter, written: logSize, writes: waitForWrite, order };
+    return { runtime, id, uid: pod.uid, startWriter, logSize, waitForWrite, order };
   }
 
   test("freezes all containers of a pod when its lease expires, and thaws them on renewal", async () => {
-    const { uid, order, startWriter, written: logSize, writes: waitForWrite } = await startPod();
+    const { uid, order, startWriter, logSize, waitForWrite } = await startPod();
     const guard = newGuard();
     expect([await guard.canFreeze(uid), await guard.canFreeze(randomUUID())]).toEqual([true, false]);
     const expiresAtMs = guard.nowMs() + 1000;
@@ -160,7 +160,7 @@ describe.skipIf(!hasDocker)("with containers (needs Docker)", () => {
   });
 
   test("docker unpause does not let a fenced pod write again", async () => {
-    const { runtime, id, order, written: logSize } = await startPod();
+    const { runtime, id, order, logSize } = await startPod();
     const guard = newGuard();
     await docker.getContainer(id).pause();
     await guard.enforce(order(0));
@@ -174,7 +174,7 @@ describe.skipIf(!hasDocker)("with containers (needs Docker)", () => {
   });
 
   test("on SIGTERM, the guard freezes its pods before closing the watchdog", async () => {
-    const { order, written: logSize, writes: waitForWrite } = await startPod();
+    const { order, logSize, waitForWrite } = await startPod();
     const guard = newGuard();
     await guard.enforce(order(guard.nowMs() + 60_000));
     process.kill(guardPid(), "SIGTERM");

@@ -47,16 +47,16 @@ export function guardDirectory(dataDir: string): string {
 // File access is synchronous, because the files are on a tmpfs and a busy thread pool must not delay a lease renewal.
 export class GuardProcess implements Guard {
   readonly #options: GuardProcessOptions;
-  #watchdog: string | undefined;
+  #watchdogPath: string | undefined;
   /** The pods that the guard may have frozen. */
-  #possiblyFrozen: Set<string>;
+  #possiblyFrozenPodUids: Set<string>;
   #sequence: number;
 
   constructor(options: GuardProcessOptions) {
     this.#options = options;
     const [header, ...lines] = this.#readOrders();
     this.#sequence = Number(header?.[1] ?? 0);
-    this.#possiblyFrozen = new Set(lines.map(([, podUid = ""]) => podUid));
+    this.#possiblyFrozenPodUids = new Set(lines.map(([, podUid = ""]) => podUid));
   }
 
   nowMs(): number {
@@ -82,7 +82,7 @@ export class GuardProcess implements Guard {
 
   async enforce(orders: readonly GuardOrder[]): Promise<void> {
     try {
-      this.#watchdog ??= (await this.#options.watchdog?.()) ?? "none";
+      this.#watchdogPath ??= (await this.#options.watchdog?.()) ?? "none";
     } catch (error) {
       // Even without a watchdog, a guard that is already running needs the new deadlines.
       if (existsSync(this.#path("orders"))) await this.#send("run", orders);
@@ -94,18 +94,18 @@ export class GuardProcess implements Guard {
     const cause =
       (detail || readTextOrEmpty(this.#path("error"))).split(": ").at(-1) || "the guard did not report the cause";
     throw new Error(
-      `cannot open the watchdog ${this.#watchdog}: ${cause}. If another process, such as systemd, uses it, name ` +
+      `cannot open the watchdog ${this.#watchdogPath}: ${cause}. If another process, such as systemd, uses it, name ` +
         'another device with "wherry up --watchdog-device"',
     );
   }
 
   async release(): Promise<void> {
     // If the guard has died, the watchdog is still running, and a new guard has to close it.
-    this.#watchdog ??= this.#readOrders()[0]?.[3];
+    this.#watchdogPath ??= this.#readOrders()[0]?.[3];
     try {
       if (existsSync(this.#path("orders"))) await this.#send("exit", []);
     } finally {
-      this.#watchdog = undefined;
+      this.#watchdogPath = undefined;
     }
     rmSync(this.#options.directory, { recursive: true, force: true });
   }
@@ -130,30 +130,30 @@ export class GuardProcess implements Guard {
     const { usesSystemd, log } = this.#options;
     const orderedPodUids = new Set(orders.map(({ podUid }) => podUid));
     const lines = [
-      `1 ${++this.#sequence} ${action} ${this.#watchdog ?? "none"}`,
+      `1 ${++this.#sequence} ${action} ${this.#watchdogPath ?? "none"}`,
       ...orders.map(({ podUid, epochs, until }) =>
         orderLine(until === "kill" ? until : String(Math.floor(until / 10)), podUid, epochs),
       ),
-      ...[...this.#possiblyFrozen]
+      ...[...this.#possiblyFrozenPodUids]
         .filter((podUid) => !orderedPodUids.has(podUid))
         .map((podUid) => orderLine("thaw", podUid, "-")),
     ];
-    this.#possiblyFrozen = new Set([...this.#possiblyFrozen, ...orderedPodUids]);
+    this.#possiblyFrozenPodUids = new Set([...this.#possiblyFrozenPodUids, ...orderedPodUids]);
     this.#replaceFile("orders", `${lines.join("\n")}\n`);
     let status = await this.#awaitConfirmation(action, () => this.#pid() !== undefined);
     // If the systemd scope cannot be started, start the guard without one. Stopping Wherry's unit then also sends
     // SIGTERM to the guard, which freezes its pods early. That is still safe.
-    for (const inScope of usesSystemd ? [true, false] : [false]) {
+    for (const inSystemdScope of usesSystemd ? [true, false] : [false]) {
       if (status !== undefined) break;
       const unresponsivePid = this.#pid();
       if (unresponsivePid !== undefined) {
         log.warn("the fencing guard does not respond; replacing it", { pid: unresponsivePid });
         process.kill(unresponsivePid, "SIGKILL");
       }
-      status = await this.#awaitConfirmation(action, this.#start(inScope));
+      status = await this.#awaitConfirmation(action, this.#start(inSystemdScope));
     }
     if (status === undefined) throw new Error("the guard process did not start; check that bash is installed");
-    this.#possiblyFrozen = orderedPodUids;
+    this.#possiblyFrozenPodUids = orderedPodUids;
     return status;
   }
 
@@ -187,7 +187,7 @@ export class GuardProcess implements Guard {
   }
 
   /** Starts the guard. Returns a function that reports whether the new process is still running. */
-  #start(inScope: boolean): () => boolean {
+  #start(inSystemdScope: boolean): () => boolean {
     const { directory, clock, log } = this.#options;
     this.#replaceFile("guard.sh", guardScript);
     const unit = `--unit=wherry-fence-${process.pid}-${Math.round(clock.now())}.scope`;
@@ -200,7 +200,12 @@ export class GuardProcess implements Guard {
       "--description=Wherry's fencing guard",
       "--",
     ];
-    const [program = "", ...args] = [...(inScope ? systemdRunCommand : []), "bash", this.#path("guard.sh"), directory];
+    const [program = "", ...args] = [
+      ...(inSystemdScope ? systemdRunCommand : []),
+      "bash",
+      this.#path("guard.sh"),
+      directory,
+    ];
     const env = { PATH: process.env.PATH ?? "/usr/bin:/bin" };
     const child = spawn(program, args, { detached: true, stdio: "ignore", cwd: "/", env });
     let isRunning = true;

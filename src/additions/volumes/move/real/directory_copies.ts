@@ -29,7 +29,7 @@ const extractOptions = [
  * A file that changed within this time before the first pass is always copied again in the second pass. Timestamps are
  * coarse, so such a file could be modified again without getting a new ctime.
  */
-const settleMs = 2000;
+const recentChangeWindowMs = 2000;
 
 const versionOf = ({ inode, ctime, path }: Entry) => digestOf(`${inode} ${ctime} ${path}`);
 /**
@@ -42,16 +42,16 @@ const bytesOf = (texts: readonly string[]) => Buffer.from(texts.join(""), "latin
 const sync = (directory: string, signal: AbortSignal) => runTool("sync", ["-f", "."], { directory, signal });
 
 async function takeBaseline(directory: string, signal: AbortSignal): Promise<Baseline> {
-  const settledBefore = (Date.now() - settleMs) / 1000;
+  const ctimeCutoffSeconds = (Date.now() - recentChangeWindowMs) / 1000;
   // Write out all dirty pages first, because a write through mmap updates the ctime only if its page is clean.
   await sync(directory, signal);
-  const settledVersions = new Set<string>();
+  const baselineVersions = new Set<string>();
   for await (const batch of listEntries(directory, true, signal))
-    for (const entry of batch) if (Number(entry.ctime) < settledBefore) settledVersions.add(versionOf(entry));
+    for (const entry of batch) if (Number(entry.ctime) < ctimeCutoffSeconds) baselineVersions.add(versionOf(entry));
 
   // All names of a hard-linked file must be in one archive, or the copy would have two files.
   const changedHardLinkInodes = new Set<string>();
-  const isChanged = (entry: Entry) => changedHardLinkInodes.has(entry.inode) || !settledVersions.has(versionOf(entry));
+  const isChanged = (entry: Entry) => changedHardLinkInodes.has(entry.inode) || !baselineVersions.has(versionOf(entry));
   return {
     async *listUnchanged(signal) {
       for await (const batch of listEntries(directory, false, signal))

@@ -9,7 +9,7 @@ import { PoolError, type PoolErrorCode } from "../pool.ts";
 const commandTimeoutMs = 300_000;
 
 /** The Debian package that provides each program, for error messages. */
-const packages: Readonly<Record<string, string>> = {
+const debianPackageByProgram: Readonly<Record<string, string>> = {
   btrfs: "btrfs-progs",
   "mkfs.btrfs": "btrfs-progs",
   losetup: "mount",
@@ -39,7 +39,7 @@ function start(
   });
   const exited = new Promise<string>((resolve, reject) => {
     child.on("error", (cause) => {
-      const advice = `install the package ${packages[program] ?? "that contains it"} on this node`;
+      const advice = `install the package ${debianPackageByProgram[program] ?? "that contains it"} on this node`;
       reject(new PoolError("Unsupported", `cannot run ${program}: ${advice}`, { cause }));
     });
     child.on("close", (code) => {

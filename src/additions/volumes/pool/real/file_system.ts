@@ -8,7 +8,7 @@ import { mkdir, rm, stat, statfs } from "node:fs/promises";
 import { describeError } from "../../../../env/log.ts";
 import { isMountPoint } from "../../../../env/real/fs/mounts.ts";
 import { formatBytes } from "../../../../lib/byte_size.ts";
-import { defaultHeadroomBytes, diskFloorBytes, growableBytes, type ImageDisk } from "../budget.ts";
+import { defaultHeadroomBytes, growableBytes, type ImageDisk, minDiskFreeBytes } from "../budget.ts";
 import { type EvictionLimits, PoolError, type PoolSpace } from "../pool.ts";
 import { type PoolLocation, poolFiles } from "../pool_files.ts";
 import { btrfs, execute } from "./btrfs.ts";
@@ -156,7 +156,7 @@ export class PoolFileSystem {
     throw new PoolError(
       "NoSpace",
       `cannot create the pool image ${image}: it needs ${formatBytes(minImageBytes)}, but its disk has ` +
-        `${formatBytes(disk.availableBytes)} free, and ${formatBytes(diskFloorBytes(disk))} must stay free to prevent ` +
+        `${formatBytes(disk.availableBytes)} free, and ${formatBytes(minDiskFreeBytes(disk))} must stay free to prevent ` +
         "evictions. Free some space on that disk",
     );
   }

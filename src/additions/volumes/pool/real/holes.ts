@@ -106,27 +106,27 @@ function holeOf(command: Buffer): Hole | undefined {
 }
 
 class HoleFilter {
-  #hole: Hole | undefined;
+  #pendingHole: Hole | undefined;
   /**
    * The path of the file that the stream has just created. The sender omits the holes of a new file, so any zeros that
    * it writes to that file are real data.
    */
-  #newFile: Buffer | undefined;
+  #newFilePath: Buffer | undefined;
 
   /** Processes one stream command, and returns the commands to forward in its place. */
   accept(command: Buffer): Buffer[] {
     const type = command.readUInt16LE(4);
     const path = attributeOf(command, attributes.path);
-    const isNewFile = path !== undefined && this.#newFile?.equals(path) === true;
-    if (type === commands.mkfile) this.#newFile = path;
-    if (type === commands.rename && isNewFile) this.#newFile = attributeOf(command, attributes.pathTo);
-    const previous = this.#hole;
+    const isNewFile = path !== undefined && this.#newFilePath?.equals(path) === true;
+    if (type === commands.mkfile) this.#newFilePath = path;
+    if (type === commands.rename && isNewFile) this.#newFilePath = attributeOf(command, attributes.pathTo);
+    const previous = this.#pendingHole;
     const hole = type === commands.write && !isNewFile ? holeOf(command) : undefined;
     if (hole !== undefined && previous?.end === hole.start && previous.path.equals(hole.path)) {
-      this.#hole = { ...previous, end: hole.end };
+      this.#pendingHole = { ...previous, end: hole.end };
       return [];
     }
-    this.#hole = hole;
+    this.#pendingHole = hole;
     return [...(previous === undefined ? [] : punchHoleCommands(previous)), ...(hole === undefined ? [command] : [])];
   }
 }
@@ -186,7 +186,7 @@ export async function canReceiveHoles(): Promise<boolean> {
  * subvolume. It preserves modification times, skips executables because they would lose their capabilities, and stops
  * at the time limit.
  */
-export async function digHoles(path: string, limitSeconds: number): Promise<void> {
+export async function punchHoles(path: string, limitSeconds: number): Promise<void> {
   const script = 'for f; do t=$(stat -c %.9Y "$f") && fallocate --dig-holes "$f"; touch -m -d "@$t" "$f"; done';
   const findCriteria = [path, "-xdev", "-type", "f", "-size", "+1M", "!", "-perm", "/111"];
   const find = ["find", ...findCriteria, "-exec", "sh", "-c", script, "sh", "{}", "+"];

@@ -57,12 +57,12 @@ export class IncomingStreams {
    */
   async *withSpaceLimit(stream: IncomingStream, chunks: AsyncIterable<Uint8Array>): AsyncIterable<Uint8Array> {
     let checkAtBytes = 0;
-    let hasFreed = false;
+    let hasReclaimedSpace = false;
     for await (const chunk of chunks) {
       if (stream.writtenBytes + chunk.length > checkAtBytes) {
         let input = await this.#space.measure();
-        if (planBudget(input).availableForCopiesBytes < chunk.length && !hasFreed) {
-          hasFreed = true;
+        if (planBudget(input).availableForCopiesBytes < chunk.length && !hasReclaimedSpace) {
+          hasReclaimedSpace = true;
           await this.#space.reclaimDeletedSpace();
           input = await this.#space.measure();
         }
@@ -70,8 +70,8 @@ export class IncomingStreams {
         if (availableForCopiesBytes < chunk.length) throw noSpaceForCopy(stream.volume, input);
         // Check again after an eighth of the budget, because small files take several times as much space on disk as in
         // the stream.
-        const shareBytes = availableForCopiesBytes / 8 / this.#streams.size;
-        checkAtBytes = stream.writtenBytes + Math.min(32 * mebibyte, Math.max(mebibyte / 2, shareBytes));
+        const bytesUntilNextCheck = availableForCopiesBytes / 8 / this.#streams.size;
+        checkAtBytes = stream.writtenBytes + Math.min(32 * mebibyte, Math.max(mebibyte / 2, bytesUntilNextCheck));
       }
       stream.writtenBytes += chunk.length;
       yield chunk;

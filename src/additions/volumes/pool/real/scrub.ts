@@ -63,7 +63,7 @@ export async function readScrubRecord(root: string): Promise<ScrubRecord | undef
 
 const recordLocks = new KeyedMutex();
 
-function changeRecord(root: string, change: (record: ScrubRecord) => Partial<ScrubRecord>): Promise<void> {
+function updateScrubRecord(root: string, change: (record: ScrubRecord) => Partial<ScrubRecord>): Promise<void> {
   return recordLocks.run(root, async () => {
     const record = (await readScrubRecord(root)) ?? { finishedAtMs: 0, errors: 0, deviceErrors: 0, damaged: [] };
     await writeAtomically(recordPath(root), JSON.stringify({ ...record, ...change(record) }));
@@ -74,8 +74,8 @@ function changeRecord(root: string, change: (record: ScrubRecord) => Partial<Scr
  * Records damage to a volume, replacing its previous entry, and makes a scrub due. The caller must hold the volume's
  * lock.
  */
-export function recordDamage(root: string, damage: Damage): Promise<void> {
-  return changeRecord(root, ({ errors, damaged }) => ({
+export function saveDamage(root: string, damage: Damage): Promise<void> {
+  return updateScrubRecord(root, ({ errors, damaged }) => ({
     finishedAtMs: 0,
     errors: Math.max(errors, 1),
     damaged: [...damaged.filter(({ volume }) => volume !== damage.volume), damage],
@@ -101,7 +101,7 @@ export async function scrub(
   const signal = AbortSignal.any([stopSignal, AbortSignal.timeout(timeoutMs)]);
   const scratchSnapshot = `${root}/scrub`;
   await removeWithSubvolumes(scratchSnapshot);
-  const errors = await countErrors(root, counters, signal);
+  const errors = await scrubAndCountErrors(root, counters, signal);
   const damagedVolumes = new Set<string>();
   // A scrub names the damaged files only in the kernel's log, so each volume is read to find them.
   for (const { volume, withPath } of errors > 0 ? targets : []) {
@@ -114,14 +114,14 @@ export async function scrub(
       // damaged blocks. `withPath` holds the volume's lock.
       await withPath(async (path, part) => {
         damagedVolumes.add(volume);
-        await recordDamage(root, { volume, part, file, lastSubvolume: (await showSubvolume(path)).id });
+        await saveDamage(root, { volume, part, file, lastSubvolume: (await showSubvolume(path)).id });
       });
     } finally {
       await removeWithSubvolumes(scratchSnapshot);
     }
   }
   const deviceErrors = await counters.readErrorCount();
-  await changeRecord(root, ({ damaged }) => ({
+  await updateScrubRecord(root, ({ damaged }) => ({
     finishedAtMs: Date.now(),
     errors,
     deviceErrors,
@@ -129,7 +129,7 @@ export async function scrub(
   }));
 }
 
-async function countErrors(root: string, counters: Counters, signal: AbortSignal): Promise<number> {
+async function scrubAndCountErrors(root: string, counters: Counters, signal: AbortSignal): Promise<number> {
   // Limit the speed only on devices that have no limit yet.
   const speedLimitFiles: string[] = [];
   for (const device of await counters.devices())

@@ -5,7 +5,7 @@
 import type { PoolDamage, Snapshot } from "../pool.ts";
 import { type Subvolume, showSubvolume } from "./btrfs.ts";
 import { exists, listNames } from "./files.ts";
-import { type Damage, isScrubDue, readScrubRecord, recordDamage, type ScrubTarget, scrub } from "./scrub.ts";
+import { type Damage, isScrubDue, readScrubRecord, type ScrubTarget, saveDamage, scrub } from "./scrub.ts";
 import { isReplicationCopy, type Subvolumes, toSnapshot } from "./subvolumes.ts";
 
 export class Scrubber {
@@ -74,7 +74,7 @@ export class Scrubber {
   async propagateDamage(volume: string, part: Damage["part"], path: string): Promise<void> {
     const damage = await this.#damageOf(volume);
     if (damage === undefined) return;
-    await recordDamage(this.#subvolumes.root, { ...damage, part, lastSubvolume: (await showSubvolume(path)).id });
+    await saveDamage(this.#subvolumes.root, { ...damage, part, lastSubvolume: (await showSubvolume(path)).id });
   }
 
   /** Returns a predicate that tests whether a replication snapshot of the volume is damaged. */

@@ -5,14 +5,14 @@ import type { LiveVolume } from "../pool.ts";
 import { needsLargerQuota, planQuota } from "../quota.ts";
 import { btrfs, run, showQuota, showSubvolume, syncFileSystem } from "./btrfs.ts";
 import type { Counters } from "./counters.ts";
-import { digHoles } from "./holes.ts";
+import { punchHoles } from "./holes.ts";
 
 const measureTimeoutMs = 60_000;
 const remeasureMs = 60_000;
 /** The largest fraction of time that is spent measuring a volume with du. */
 const maxMeasuringTimeFraction = 0.05;
 /** The time limit for making a clone's files sparse again with `fallocate --dig-holes`. */
-const digLimitSeconds = 20;
+const punchHolesTimeoutSeconds = 20;
 
 interface QuotaState {
   readonly subvolumeId: number;
@@ -58,7 +58,7 @@ export class VolumeQuotas {
     // The files themselves may fit, with the excess taken up by partly overwritten extents. Punching holes would then
     // only delay the failover.
     if ((await fileBytesOf(path).catch(() => 0)) <= sizeBytes) return;
-    await digHoles(path, digLimitSeconds);
+    await punchHoles(path, punchHolesTimeoutSeconds);
     await syncFileSystem(path);
   }
 
@@ -77,10 +77,14 @@ export class VolumeQuotas {
    * Measures the volume and plans its quota. This can be slow, so it runs without the volume's lock. If the quota must
    * change, resolves to a function that the caller runs under the lock.
    */
-  async planAdjustment(volume: string, path: string, claimedBytes: number): Promise<(() => Promise<void>) | undefined> {
+  async planAdjustment(
+    volume: string,
+    path: string,
+    capacityBytes: number,
+  ): Promise<(() => Promise<void>) | undefined> {
     const { entry, referencedBytes } = await this.#read(volume, path);
     // Use the larger size, because an expansion updates the pool before the PersistentVolume.
-    const sizeBytes = Math.max(claimedBytes, entry.sizeBytes ?? 0);
+    const sizeBytes = Math.max(capacityBytes, entry.sizeBytes ?? 0);
     if (sizeBytes !== entry.sizeBytes) entry.lastMeasurement = undefined;
     entry.sizeBytes = sizeBytes;
     let fileBytes = referencedBytes;

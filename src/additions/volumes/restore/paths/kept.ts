@@ -4,7 +4,7 @@ import type { RestoreFiles } from "../files.ts";
 /** A compiled exclude pattern: one regular expression per path segment, or undefined for "**". */
 type Pattern = readonly (RegExp | undefined)[];
 
-const quote = (character: string) => `\\u{${character.codePointAt(0)?.toString(16)}}`;
+const escapeCharacter = (character: string) => `\\u{${character.codePointAt(0)?.toString(16)}}`;
 
 /**
  * Converts one pattern segment to a regular expression. The syntax is that of Go's filepath.Match, which restic uses.
@@ -12,10 +12,10 @@ const quote = (character: string) => `\\u{${character.codePointAt(0)?.toString(1
 function segmentExpression(segment: string): RegExp {
   const source = segment.replace(/\\(.)|\[(\^?)((?:\\.|[^\]\\])+)\]|./gsu, (text, escaped, negation, members) => {
     if (members !== undefined) {
-      const quoted = members.replace(/\\(.)|[^-]/gsu, (each: string, inner?: string) => quote(inner ?? each));
+      const quoted = members.replace(/\\(.)|[^-]/gsu, (each: string, inner?: string) => escapeCharacter(inner ?? each));
       return `[${negation}${quoted}]`;
     }
-    return text === "*" ? ".*" : text === "?" ? "." : quote(escaped ?? text);
+    return text === "*" ? ".*" : text === "?" ? "." : escapeCharacter(escaped ?? text);
   });
   try {
     return new RegExp(`^${source}$`, "su");
@@ -36,10 +36,10 @@ function compile(pattern: string): Pattern {
  * Matches a directory entry's name against the pattern, and returns the possible remainders of the pattern for the
  * entry's children. An empty remainder means that the entry itself matches.
  */
-function advance(pattern: Pattern, name: string): Pattern[] {
+function remaindersAfter(pattern: Pattern, name: string): Pattern[] {
   const [first, ...remainder] = pattern;
   if (first !== undefined) return first.test(name) ? [remainder] : [];
-  return remainder.length === 0 ? [remainder] : [pattern, ...advance(remainder, name)];
+  return remainder.length === 0 ? [remainder] : [pattern, ...remaindersAfter(remainder, name)];
 }
 
 /**
@@ -57,7 +57,7 @@ export async function findExcluded(
     const directory = prefix === "" ? root : `${root}/${prefix.slice(0, -1)}`;
     if ((await files.kindOf(directory)) !== "directory") return;
     for (const name of await files.list(directory)) {
-      const remainders = patterns.flatMap((pattern) => advance(pattern, name));
+      const remainders = patterns.flatMap((pattern) => remaindersAfter(pattern, name));
       if (remainders.some(({ length }) => length === 0)) excludedPaths.push(prefix + name);
       else await visit(`${prefix}${name}/`, remainders);
     }

@@ -66,12 +66,12 @@ interface Stage {
 /** The name of the work directory, which contains the staged data and the trash. Backups exclude this name. */
 const workDirectoryName = ".wherry-restore";
 /** Entries that a new file system or a fresh Git clone has. They do not count as a workload's data. */
-export const placeholders = ["lost+found", ".gitkeep", ".keep", ".gitignore"];
+export const placeholderNames = ["lost+found", ".gitkeep", ".keep", ".gitignore"];
 
 const nameOf = (path: string) => path.slice(path.lastIndexOf("/") + 1);
 const stagePathIn = (workDirectory: string, target: string) => `${workDirectory}/stage-${pathDigest(target)}`;
 /** The path and the directories above it, nearest first. The last one is "", the root. */
-const ancestry = (path: string): string[] => (path === "" ? [""] : [path, ...ancestry(parentOf(path))]);
+const pathAndAncestors = (path: string): string[] => (path === "" ? [""] : [path, ...pathAndAncestors(parentOf(path))]);
 const nothingChangedError = (message: string, code = 409) => new StatusError(code, unsafePathReason, message);
 
 export function servePaths(handlers: OperationHandlers, options: NodePathsOptions): void {
@@ -99,7 +99,7 @@ export class NodePaths {
     const kind = await files.kindOf(target);
     if (kind !== "directory") return { contains: kind === undefined ? "nothing" : "data", exists: kind !== undefined };
     const swaps = await planSwap(files, target, undefined, await this.#preservedEntries(target, scope));
-    const hasData = swaps.some(({ outgoing }) => outgoing.some((name) => !placeholders.includes(name)));
+    const hasData = swaps.some(({ outgoing }) => outgoing.some((name) => !placeholderNames.includes(name)));
     return { contains: hasData ? "data" : "nothing", exists: true };
   }
 
@@ -201,13 +201,13 @@ export class NodePaths {
       if (entry !== undefined) trashPaths.push(entry.path);
     };
     const preservedEntries = await this.#preservedEntries(target, scope);
-    const isInPlace = preservedEntries.length > 0 || (await files.isMountPoint(target));
-    const swaps = isInPlace ? await planSwap(files, target, root, preservedEntries) : [];
+    const swapsEntryByEntry = preservedEntries.length > 0 || (await files.isMountPoint(target));
+    const swaps = swapsEntryByEntry ? await planSwap(files, target, root, preservedEntries) : [];
     // Keep the replaced files outside the staged data, so that cleaning up after a crash cannot delete them.
     const replacedPath = `${workDirectory}/old-${pathDigest(target)}-${nameOf(target).slice(0, 100)}`;
     // First trash any replaced files that an interrupted restore left at this path.
     await putInTrash(replacedPath);
-    if (isInPlace) {
+    if (swapsEntryByEntry) {
       if (swaps.some(({ outgoing }) => outgoing.length > 0)) await moveOut(files, swaps, target, replacedPath);
       await putInTrash(replacedPath);
       await moveIn(files, swaps, root, target);
@@ -231,7 +231,7 @@ export class NodePaths {
       ...(await files.mountsBelow(target)),
     ];
     const workDirectories = [target, ...protectedPaths]
-      .flatMap(ancestry)
+      .flatMap(pathAndAncestors)
       .map((directory) => `${directory}/${workDirectoryName}`);
     const pathsInTarget = [...new Set([...protectedPaths, ...workDirectories])].filter((path) =>
       path.startsWith(`${target}/`),
@@ -265,16 +265,16 @@ export class NodePaths {
    */
   async #workDirectory(target: string): Promise<string> {
     const { files, nodeName } = this.#options;
-    const candidates = ancestry((await files.isMountPoint(target)) ? target : parentOf(target));
+    const candidates = pathAndAncestors((await files.isMountPoint(target)) ? target : parentOf(target));
     for (const directory of candidates) {
       const kind = await files.kindOf(directory || "/");
       if (kind === undefined) continue;
       const workDirectory = `${directory}/${workDirectoryName}`;
       const existingKind = kind === "directory" ? await files.kindOf(workDirectory) : kind;
       if (existingKind === undefined || existingKind === "directory") return workDirectory;
-      const obstacle = kind === "directory" ? workDirectory : directory;
+      const nonDirectoryPath = kind === "directory" ? workDirectory : directory;
       throw nothingChangedError(
-        `cannot restore ${target} on node ${nodeName}: ${obstacle} is not a directory. Move it away`,
+        `cannot restore ${target} on node ${nodeName}: ${nonDirectoryPath} is not a directory. Move it away`,
       );
     }
     return `/${workDirectoryName}`;
@@ -287,7 +287,7 @@ export class NodePaths {
   async #tryRemoveStage(target: string): Promise<void> {
     const { files, log } = this.#options;
     try {
-      for (const directory of ancestry(target)) {
+      for (const directory of pathAndAncestors(target)) {
         const workDirectory = `${directory}/${workDirectoryName}`;
         if (
           (await files.kindOf(directory || "/")) !== "directory" ||

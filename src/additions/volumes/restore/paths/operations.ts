@@ -63,13 +63,13 @@ export const stageHostPath: Operation<StagePathRequest, { stageId: string; bytes
   progress: RestoreProgress,
 };
 
-const StageName = z.object({ path: AbsolutePath, stageId: z.string() });
+const StageReference = z.object({ path: AbsolutePath, stageId: z.string() });
 
 /**
  * The request to move staged data into place ("commit"). The fields after `path` and `stageId` are recorded in the
  * trash entry of the replaced data.
  */
-const CommitPathRequest = StageName.extend({
+const CommitPathRequest = StageReference.extend({
   itemId: z.string(),
   namespace: z.string(),
   group: z.string().optional(),
@@ -87,4 +87,4 @@ export const commitHostPath = operation(
   z.object({ trashPaths: z.array(z.string()) }),
 );
 
-export const discardHostPath = operation("restore-path-discard", StageName, z.object({}));
+export const discardHostPath = operation("restore-path-discard", StageReference, z.object({}));

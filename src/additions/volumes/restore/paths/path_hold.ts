@@ -26,7 +26,7 @@ const maxAttempts = 20;
 /** A short digest of the path, which is valid as a ConfigMap key and as a file name. */
 export const pathDigest = (path: string): string => createHash("sha256").update(path).digest("hex").slice(0, 12);
 
-const subjectOf = ({ nodeName, path }: NodePath) => `${path} on node "${nodeName}"`;
+const describePath = ({ nodeName, path }: NodePath) => `${path} on node "${nodeName}"`;
 
 function findHolds(client: Pick<Client, "get">, nodeName: string) {
   return client.get(configMapKind, pathHoldsObject(nodeName)).catch((error: unknown) => {
@@ -79,9 +79,9 @@ export async function stoppablePodsOf({ client, caller }: VolumeCluster, target:
   const { podUids } = await caller.call(nodeName, hostPathUse, { path });
   const { items } = await client.listAll(podKind, { fieldSelector: `spec.nodeName=${nodeName}` });
   const pods = items.filter(({ metadata }) => podUids.includes(metadata.uid));
-  const [obstacle] = pods.flatMap((pod) => whyNotStoppable(pod, "", force) ?? []);
-  if (obstacle === undefined) return pods;
-  throw new StatusError(409, "VolumeInUse", `cannot stop the pods that use ${subjectOf(target)}: ${obstacle}`);
+  const [reason] = pods.flatMap((pod) => whyNotStoppable(pod, "", force) ?? []);
+  if (reason === undefined) return pods;
+  throw new StatusError(409, "VolumeInUse", `cannot stop the pods that use ${describePath(target)}: ${reason}`);
 }
 
 /**
@@ -94,7 +94,7 @@ export async function stopPathPods(
   target: NodePath,
   options: GroupStopOptions & { readonly podUids?: readonly string[] | undefined },
 ): Promise<void> {
-  const subject = subjectOf(target);
+  const subject = describePath(target);
   // A pod that is scheduled after this list is read cannot start, because its volume setup checks the hold.
   const podsUsingPath = await stoppablePodsOf(cluster, target, options.force);
   const pods = podsUsingPath.filter(({ metadata }) => options.podUids?.includes(metadata.uid) ?? true);
@@ -111,6 +111,6 @@ export async function stopPathPods(
 
 /** Creates the saved pods again, and then removes the hold. Does nothing if the path is not held. */
 export async function releasePathHold(api: Pick<VolumeCluster, "client" | "clock">, target: NodePath): Promise<void> {
-  await recreateSavedPods(api, subjectOf(target), await pathHoldOf(api.client, target));
+  await recreateSavedPods(api, describePath(target), await pathHoldOf(api.client, target));
   await updatePathHold(api.client, target, () => undefined);
 }

@@ -5,7 +5,7 @@ import type { Client, ClientConnection, ClientEvents, ClientRequest, PublicListe
 import { parseClientHello } from "../tls/client_hello.ts";
 import type { AcceptedWire } from "../transport/wire.ts";
 import type { BufferHolder, Usage } from "./client_limits.ts";
-import type { CheckedConnection, Edge } from "./edge.ts";
+import type { CheckedConnection, SharedListenerState } from "./edge.ts";
 import { parseProxyHeader } from "./proxy_header.ts";
 import { canonicalAddress, type Origin, originOf } from "./trusted_proxy.ts";
 
@@ -43,7 +43,7 @@ const empty = Buffer.alloc(0);
  */
 export class ClientLink implements StreamEvents, CheckedConnection, BufferHolder {
   readonly wire: AcceptedWire;
-  readonly edge: Edge;
+  readonly edge: SharedListenerState;
   /** The protocol handler. Undefined until the connection starts serving HTTP or a TLSRoute. */
   connection: ClientConnection | undefined;
   bufferedBytes = 0;
@@ -61,7 +61,7 @@ export class ClientLink implements StreamEvents, CheckedConnection, BufferHolder
   #lastWrittenBytes = 0;
   #lastProgressMs: number;
 
-  constructor(wire: AcceptedWire, edge: Edge, owner: LinkOwner) {
+  constructor(wire: AcceptedWire, edge: SharedListenerState, owner: LinkOwner) {
     this.wire = wire;
     this.edge = edge;
     this.#owner = owner;

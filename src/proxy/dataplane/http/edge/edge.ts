@@ -20,7 +20,7 @@ export interface CheckedConnection {
 }
 
 /** The client-facing state that all listeners share: settings, limits, and the timer that checks every connection. */
-export class Edge {
+export class SharedListenerState {
   settings = defaultHttpSettings;
   trustedProxies = new CidrSet([]);
   proxyProtocolFrom = new CidrSet([]);

@@ -2,7 +2,7 @@
  * In-memory connections for tests. They let a test control how bytes are split, and run thousands of connections per
  * second.
  */
-import { type AcceptedWire, noEvents, notRequested, type Wires } from "./wire.ts";
+import { type AcceptedWire, noEvents, notRequested, type SocketProvider } from "./wire.ts";
 
 export class MemoryWire implements AcceptedWire {
   events = noEvents;
@@ -79,19 +79,19 @@ export class MemoryWire implements AcceptedWire {
   startTls(): void {}
 }
 
-export class MemoryWires implements Wires {
+export class MemoryWires implements SocketProvider {
   /** The connections that the proxy has opened. */
   backends: MemoryWire[] = [];
   #clients: MemoryWire[] = [];
   readonly #pending: (() => void)[] = [];
   #accept: ((wire: AcceptedWire) => void) | undefined;
 
-  listen: Wires["listen"] = async ({ tlsHost }, accept) => {
+  listen: SocketProvider["listen"] = async ({ tlsHost }, accept) => {
     if (tlsHost === undefined) this.#accept = accept;
     return { port: 80, stop() {} };
   };
 
-  connect: Wires["connect"] = (_options, outcome) => {
+  connect: SocketProvider["connect"] = (_options, outcome) => {
     let isCancelled = false;
     this.afterEvents(() => {
       if (isCancelled) return;

@@ -147,7 +147,7 @@ export interface WireOutcome {
  * A socket implementation: wire_bun.ts is faster, and wire_node.ts runs everywhere. ingress_proxy.test.ts tests both.
  * Wires have no timeouts of their own while they are open.
  */
-export interface Wires {
+export interface SocketProvider {
   /** `accept` is called as soon as TCP is connected, and must set `events`. */
   listen(options: WireListenOptions, accept: (wire: AcceptedWire) => void): Promise<WireListening>;
   /** Calls exactly one of `opened` and `failed`, never synchronously, and neither after `cancel`. */

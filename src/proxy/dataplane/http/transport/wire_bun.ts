@@ -16,9 +16,9 @@ import {
   noEvents,
   notRequested,
   type PeerCertificate,
+  type SocketProvider,
   type TlsHost,
   type WireConnectOptions,
-  type Wires,
 } from "./wire.ts";
 
 /**
@@ -379,7 +379,7 @@ function limitUnsentBytes(libc: Libc, listener: number): void {
   );
 }
 
-export const bunWires: Wires = {
+export const bunWires: SocketProvider = {
   async listen({ address, port, tlsHost, hasPreamble = false }, accept) {
     const libc = await loadLibc().catch(() => undefined);
     const tlsConfig = tlsHost && serverTls(tlsHost);

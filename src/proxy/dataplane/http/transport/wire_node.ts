@@ -10,8 +10,8 @@ import {
   noEvents,
   notRequested,
   type PeerCertificate,
+  type SocketProvider,
   type TlsHost,
-  type Wires,
 } from "./wire.ts";
 
 /** Implements `Wires` with node:net and node:tls, for Deno and Node. Writes within one event-loop tick are batched. */
@@ -185,7 +185,7 @@ function createHandshake(tlsHost: (serverName: string) => TlsHost, offersHttp: b
   };
 }
 
-export const nodeWires: Wires = {
+export const nodeWires: SocketProvider = {
   listen({ address, port, tlsHost }, accept) {
     const [httpHandshake, nonHttpHandshake] = [true, false].map(
       (offersHttp) => tlsHost && createHandshake(tlsHost, offersHttp),

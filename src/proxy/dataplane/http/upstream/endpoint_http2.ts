@@ -12,7 +12,7 @@ import type { UpstreamEvents, UpstreamRequest, UpstreamRequestHead } from "../in
 import { areValidHttp2Fields, type Headers, lengthOf, trimmedValue, withoutFraming } from "../messages/fields.ts";
 import { chunkedBody, noBody } from "../messages/head.ts";
 import { maxHeadBytes } from "../messages/head_reader.ts";
-import type { Wire, Wires } from "../transport/wire.ts";
+import type { SocketProvider, Wire } from "../transport/wire.ts";
 import { WireBytes } from "../transport/wire_bytes.ts";
 
 /**
@@ -33,7 +33,7 @@ export class Http2Endpoint implements Http2ConnectionOwner {
   constructor(
     wire: Wire,
     scheme: "http" | "https",
-    { afterEvents }: Wires,
+    { afterEvents }: SocketProvider,
     monotonicMs: () => number,
     onLost: (connection: Http2Endpoint) => void,
   ) {

@@ -4,7 +4,7 @@ import type { HttpBackend } from "../../../../ingress/http_state.ts";
 import type { EndpointAddress } from "../../../state.ts";
 import type { UpstreamEvents, UpstreamRequest, UpstreamRequestHead } from "../interfaces.ts";
 import type { Spellings } from "../messages/fields.ts";
-import type { KeyPair, WireOutcome, Wires } from "../transport/wire.ts";
+import type { KeyPair, SocketProvider, WireOutcome } from "../transport/wire.ts";
 import { Http1Endpoint, type Http1EndpointOwner } from "./endpoint_http1.ts";
 import { Http2Endpoint } from "./endpoint_http2.ts";
 
@@ -21,7 +21,7 @@ export interface EndpointOutcome {
 }
 
 export interface EndpointOptions {
-  readonly wires: Wires;
+  readonly wires: SocketProvider;
   readonly clock: Clock;
   /** Resolves an endpoint that has a DNS name instead of an address. */
   readonly addressesOf: (name: string) => Promise<readonly string[]>;

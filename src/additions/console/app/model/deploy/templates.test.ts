@@ -17,7 +17,7 @@ test("the API accepts every template as it is", async () => {
           resource,
           namespace: resource.namespaced ? "default" : undefined,
           query: { dryRun: "All", fieldValidation: "Strict" },
-          body: parse(templateOf({ group: apiVersion, kind, isNamespaced: resource.namespaced }, "default")),
+          body: parse(templateOf({ groupVersion: apiVersion, kind, isNamespaced: resource.namespaced }, "default")),
         }),
       );
       expect(object).toMatchObject({ kind, metadata: { name: "example" } });

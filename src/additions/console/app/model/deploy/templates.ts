@@ -58,9 +58,9 @@ export const templateKinds = Object.keys(templates);
  * lists the required fields.
  */
 export function templateOf(
-  { group, kind, isNamespaced }: Pick<ServedKind, "group" | "kind" | "isNamespaced">,
+  { groupVersion, kind, isNamespaced }: Pick<ServedKind, "groupVersion" | "kind" | "isNamespaced">,
   namespace: string,
 ): string {
   const metadata = { name, ...(isNamespaced ? { namespace } : {}) };
-  return yamlOf({ apiVersion: group, kind, metadata, ...templates[`${group} ${kind}`] });
+  return yamlOf({ apiVersion: groupVersion, kind, metadata, ...templates[`${groupVersion} ${kind}`] });
 }

@@ -27,11 +27,11 @@ export function CreateObject({ rest, namespace = "default" }: ViewProps) {
   const [apiVersion, plural] = [rest[0] || "apps/v1", rest[1] || "deployments"];
   const { kinds: servedKinds, isLoaded, failure } = useKinds();
   const kinds = servedKinds.filter(({ verbs }) => verbs.includes("create"));
-  const selectedKind = kinds.find((kind) => kind.group === apiVersion && kind.plural === plural);
+  const selectedKind = kinds.find((kind) => kind.groupVersion === apiVersion && kind.plural === plural);
   return (
     <>
       <PageHeader title={texts.title} back={{ title: texts.objects, href: linkTo("browse", apiVersion, plural) }}>
-        <KindSelect route="create" kinds={kinds} group={apiVersion} plural={plural} />
+        <KindSelect route="create" kinds={kinds} groupVersion={apiVersion} plural={plural} />
       </PageHeader>
       <Failure failure={failure} />
       {selectedKind === undefined ? (
@@ -48,10 +48,10 @@ function Draft({ kind, namespace }: { readonly kind: ServedKind; readonly namesp
   const { run, isBusy, failure } = useAction();
   const send = async (text: string, query = "") => {
     const object = await parseDraft<NewObject>(text);
-    if (object.apiVersion !== kind.group || object.kind !== kind.kind)
-      throw new Error(texts.otherKind(kind.group, kind.kind));
+    if (object.apiVersion !== kind.groupVersion || object.kind !== kind.kind)
+      throw new Error(texts.otherKind(kind.groupVersion, kind.kind));
     const path = pathOf(
-      kind.group,
+      kind.groupVersion,
       kind.plural,
       kind.isNamespaced ? object.metadata?.namespace || namespace : undefined,
     );
@@ -66,7 +66,7 @@ function Draft({ kind, namespace }: { readonly kind: ServedKind; readonly namesp
   const create = () =>
     run(async () => {
       const { metadata } = await send(draft.text);
-      location.hash = linkTo("object", kind.group, kind.plural, metadata?.namespace ?? "", metadata?.name ?? "");
+      location.hash = linkTo("object", kind.groupVersion, kind.plural, metadata?.namespace ?? "", metadata?.name ?? "");
     });
   return (
     <>

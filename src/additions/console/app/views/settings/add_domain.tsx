@@ -70,9 +70,9 @@ export function AddDomain({ app, cluster, secretNames }: AddDomainProps) {
     const data = { "tls.crt": encodeValue("Secret", chain), "tls.key": encodeValue("Secret", key) };
     const secret = { metadata: { name: secretName }, type: "kubernetes.io/tls", data };
     const objects: NewObject[] = [
-      ...(usesPastedCertificate ? [{ resource: { group: "v1", plural: "secrets" }, body: secret }] : []),
-      ...(service ? [{ resource: { group: "v1", plural: "services" }, body: service }] : []),
-      { resource: { group: "networking.k8s.io/v1", plural: "ingresses" }, body: ingress },
+      ...(usesPastedCertificate ? [{ resource: { groupVersion: "v1", plural: "secrets" }, body: secret }] : []),
+      ...(service ? [{ resource: { groupVersion: "v1", plural: "services" }, body: service }] : []),
+      { resource: { groupVersion: "networking.k8s.io/v1", plural: "ingresses" }, body: ingress },
     ];
     await createAll(app.namespace, objects, async () => {
       if (servicePatch)

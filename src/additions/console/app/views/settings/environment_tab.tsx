@@ -32,7 +32,10 @@ function Environment({ app }: { readonly app: App }) {
   const action = useAction();
   const save = async () => {
     const { objects, patch } = planEnvironment(app, edits, randomSuffix());
-    const objectsToCreate = objects.map((body) => ({ resource: { group: "v1", plural: pluralOf(body.kind) }, body }));
+    const objectsToCreate = objects.map((body) => ({
+      resource: { groupVersion: "v1", plural: pluralOf(body.kind) },
+      body,
+    }));
     const rollout = await rollOut(app, { patch, objects: objectsToCreate });
     if (rollout === undefined) return;
     setEdits((current) => current.filter((edit) => !edits.includes(edit)));

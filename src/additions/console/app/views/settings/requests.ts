@@ -12,8 +12,8 @@ import { strings } from "./strings.ts";
 const maxAttempts = 5;
 
 export function workloadPath({ typeName, namespace, name }: App): string {
-  const { group, plural } = resourceOf(typeName);
-  return pathOf(group, plural, namespace, name);
+  const { groupVersion, plural } = resourceOf(typeName);
+  return pathOf(groupVersion, plural, namespace, name);
 }
 
 export const mergePatch = (path: string, body: unknown) =>
@@ -59,7 +59,7 @@ export async function createAll(namespace: string, objects: readonly NewObject[]
   const created: NewObject[] = [];
   try {
     for (const object of objects) {
-      const path = pathOf(object.resource.group, object.resource.plural, namespace);
+      const path = pathOf(object.resource.groupVersion, object.resource.plural, namespace);
       await applyChange({ method: "POST", path, contentType: "application/json", body: object.body });
       created.push(object);
     }

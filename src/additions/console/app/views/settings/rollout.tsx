@@ -77,13 +77,13 @@ const maxWarnings = 5;
  * Asks for confirmation if adding replicas would endanger data. Returns true if scaling may proceed, and false if the
  * user cancels.
  */
-export async function confirmScale({ group, plural }: Resource, targets: readonly Target[], replicas: number) {
+export async function confirmScale({ groupVersion, plural }: Resource, targets: readonly Target[], replicas: number) {
   if (replicas <= 1) return true;
   const warnings: string[] = [];
   for (const [namespace, selected] of Map.groupBy(targets, (target) => target.namespace)) {
     const list = async (path: string) => (await read<{ readonly items?: Scalable[] }>(path)).items ?? [];
     const claims = await list(pathOf("v1", "persistentvolumeclaims", namespace)).catch(() => []);
-    for (const workload of await list(pathOf(group, plural, namespace))) {
+    for (const workload of await list(pathOf(groupVersion, plural, namespace))) {
       const isSelected = selected.some(({ name }) => name === workload.metadata?.name);
       const warning = isSelected ? scaleWarning(workload, replicas, claims) : undefined;
       if (warning !== undefined) warnings.push(`${warning}.`);

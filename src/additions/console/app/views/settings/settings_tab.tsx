@@ -98,7 +98,7 @@ function RunCard({ app, stopped }: { readonly app: App; readonly stopped: boolea
     return undefined;
   };
   const manifest = (
-    <a href={linkTo("object", resource.group, resource.plural, app.namespace, app.name)}>{texts.manifest}</a>
+    <a href={linkTo("object", resource.groupVersion, resource.plural, app.namespace, app.name)}>{texts.manifest}</a>
   );
   return (
     <Card title={texts.title} actions={manifest}>
