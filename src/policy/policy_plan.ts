@@ -1,4 +1,7 @@
-/** Computes this node's kernel rules from NetworkPolicies, pods and namespaces. Pure. DESIGN.md describes the table. */
+/**
+ * Computes this node's nftables rules from NetworkPolicies, pods and namespaces, without any I/O. DESIGN.md describes
+ * how the rules are organized.
+ */
 import { labelMatcher, requirementsOf } from "../kinds/meta/label_selector.ts";
 import type { LabelSelector } from "../kinds/meta/meta.ts";
 import type { NetworkPolicy, NetworkPolicyPeer, NetworkPolicySpec } from "../kinds/networking/network_policy.ts";

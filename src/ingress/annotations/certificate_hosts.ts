@@ -27,8 +27,8 @@ interface Requirement {
 }
 
 /**
- * Reports events on the Ingresses that another Ingress's requirement affects. Returns a function that adds the client
- * certificate filters to a listener's routing table.
+ * Returns a function that adds the client certificate filters to a listener's routing table. Also reports an event on
+ * each Ingress that is affected because another Ingress requires client certificates for the same host.
  */
 export function createClientCertificateEnforcer(
   servedIngresses: readonly Observed<Ingress>[],

@@ -16,7 +16,7 @@ export interface UnappliedAnnotations {
   readonly ignored: readonly string[];
   /** Annotations that restrict access and cannot be enforced. */
   readonly unenforcedAccessRules: readonly string[];
-  /** Like `unenforceable`, but listed in the waiver. */
+  /** Like `unenforcedAccessRules`, but listed in the waiver. */
   readonly waived: readonly string[];
 }
 
@@ -39,7 +39,7 @@ export function isWaived(key: string, waiver = ""): boolean {
 /**
  * Reads one object's annotations, and tracks which of them the parsers have consumed with `take`. The methods accept a
  * full key or a short name. A name without a dot is short: it refers to the ingress-nginx annotation of that name, or
- * to another controller's equivalent. `unhonoured` groups the annotations that were not honoured.
+ * to another controller's equivalent. `notApplied` lists the annotations that had no effect.
  */
 export class Annotations {
   readonly #values: Readonly<Record<string, string>>;
@@ -80,8 +80,8 @@ export class Annotations {
   }
 
   /**
-   * Returns the value and marks the annotation as honoured. If another spelling has a different value, it stays
-   * unconsumed, and `unhonoured` reports it.
+   * Returns the value and marks the annotation as applied. If another spelling has a different value, it stays
+   * unconsumed, and `notApplied` reports it.
    */
   take(name: string): string | undefined {
     const value = this.peek(name);
@@ -126,7 +126,7 @@ export class Annotations {
     return [...this.#omissions, ...unconsumed].sort((a, b) => (a.key < b.key ? -1 : a.key > b.key ? 1 : 0));
   }
 
-  /** Groups the annotations that were not honoured by their consequence. */
+  /** Groups the annotations that were not applied by their consequence. */
   notApplied(waiver = this.#values[waiverAnnotation]): UnappliedAnnotations {
     const omissions = this.omissions();
     const restrictions = omissions.filter(({ restrictsAccess }) => restrictsAccess);

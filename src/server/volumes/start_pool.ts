@@ -36,8 +36,9 @@ export function startPool({ client, caller, handlers, config, env, runtime, life
     claims: informers.of(persistentVolumeClaimKind),
     volumes: informers.of(persistentVolumeKind),
     events: new EventRecorder({ client, clock, log, component: `${replicatedDriver}_${nodeName}` }),
-    // `checkCluster` verifies that all servers are new enough for replicated volumes. An agent skips it, because it
-    // lacks permission to read that information, and any cluster that accepts agents is new enough.
+    // `checkCluster` verifies that all servers are new enough for replicated volumes. An agent skips it, because it may
+    // not read the servers' versions. That is safe, because every release that supports agents also supports replicated
+    // volumes.
     checkCluster: config.agent ? undefined : () => useFormat(client, "replicated-volumes"),
     isInUse: (volumeName: string) => isLocalVolumeInUse(files, podsDir, volumeName),
   };

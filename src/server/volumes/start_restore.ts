@@ -89,7 +89,7 @@ export async function resumeClusterRestore(
   const log = env.log.with({ area: "restore" });
   const save = (plan: ClusterPlan) => disk.writeFileAtomic(path, encodeClusterPlan(plan), { mode: 0o600 });
   const plan = await readClusterPlan(disk, path);
-  // The takeover is the step that adapts the restored objects to this host.
+  // The takeover is the step in which this server replaces nodes of the backup, and gets their labels and workloads.
   let { takeover } = plan;
   if (takeover === undefined) {
     const host = { nodeName, wasNode: (await env.podFiles.kindOf(new KubeletRoot(dataDir).path)) !== undefined };

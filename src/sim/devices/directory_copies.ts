@@ -16,6 +16,7 @@ export function simDirectoryCopies(files: SimPodFiles): DirectoryCopies {
   return {
     async recordBaseline(path) {
       const baselineTree = readTree(files, path);
+      // Returns a function that reads all directories (null entries), plus either the changed or the unchanged files.
       const createEntrySelector = (selectsChanged: boolean) => () => {
         const currentTree = readTree(files, path);
         return filterTree(

@@ -1,6 +1,7 @@
 /**
- * Determines the state of each item in a backup, from the backup's restic snapshots and its manifest. An "item" is a
- * volume, a host path, a database dump or an image. The "inventory" is the cluster's list of items, with stable IDs.
+ * Determines the state of each item in a backup, from the backup's restic snapshots and its manifest (the file that
+ * lists what the backup saved). An "item" is a volume, a host path, a database dump or an image. The "inventory" is the
+ * cluster's list of items, with stable IDs.
  */
 import { claimItemId } from "../../inventory/item.ts";
 import type { DataManifest, ManifestItem } from "./manifest.ts";
@@ -12,6 +13,7 @@ export interface BackupEntry {
   readonly item: string;
   readonly title: string;
   readonly namespace?: string | undefined;
+  /** The ID shared by the items that the same pods use, which must be restored together. */
   readonly group?: string | undefined;
   /** The PersistentVolume's name, and the UID of its claim. Either can change while `item` stays the same. */
   readonly volume?: string | undefined;
@@ -21,6 +23,7 @@ export interface BackupEntry {
   readonly state: "good" | "flawed" | "failed";
 }
 
+/** Returns the item ID for a snapshot's `label` (its parsed restic tags). */
 export type ItemIdResolver = (label: SnapshotLabel) => string;
 
 /**

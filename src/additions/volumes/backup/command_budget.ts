@@ -25,16 +25,14 @@ export class CommandBudget {
     this.#limitMs = limitMs;
   }
 
-  /**
-   * If the budget is used up, returns the reason as a phrase to append to "the command". Otherwise returns undefined.
-   */
+  /** Returns undefined if time is left. Otherwise returns the end of an error message: "was not run, because ...". */
   whyExhausted(): string | undefined {
     return this.#usedMs < this.#limitMs ? undefined : `was not run, because ${this.#describeLimit()}`;
   }
 
   /**
    * Starts charging time to the budget, until the returned function is called. If the command runs out of time,
-   * `onTimeout` receives a phrase to append to "the command".
+   * `onTimeout` receives the end of an error message, such as "did not finish within 30s".
    */
   start({ timeoutMs }: PodSettings, onTimeout: (reason: string) => void): () => void {
     const isOwnTimeoutFirst = this.#usedMs + timeoutMs < this.#limitMs;

@@ -46,8 +46,9 @@ const DestinationRecord = z.object({
   /** The name of the restic repository. Set once the repository has been created. */
   repository: z.string().optional(),
   /**
-   * Set by `backup schedule --accept-missing`, and cleared by the server's next check. The CLI leaves that check to the
-   * server, because the CLI may not have access to the destination directory.
+   * True if the user has confirmed with `backup schedule --accept-missing` that missing backups were removed on
+   * purpose. The server applies and clears this flag in `checkDestination`. The CLI cannot do that itself, because it
+   * may not have access to the destination directory.
    */
   acceptsMissing: z.boolean().optional(),
   /** The retention policy of the last schedule that wrote to this destination. */
@@ -103,7 +104,7 @@ export async function updateDestinationRecord(
 
 /**
  * Returns the name of the last scheduled archive at the destination `to`. Falls back to the schedule's state, because
- * older Wherry releases record it only there.
+ * older Wherry releases store the name only there, under the key `file`.
  */
 export async function lastArchive(client: Client, to: string): Promise<string | undefined> {
   const archive = (await findDestinationRecord(client, to))?.archive;
@@ -126,13 +127,14 @@ export const hasRepository = (destination: Destination, name: string): Promise<b
   destination.contains(`${name}/config`);
 
 /**
- * Records a backup in the destination's history. Call it after the archive named `backup` is stored, and again after
+ * Updates the destination's record after a backup. Call it after the archive named `backup` is stored, and again after
  * its volume data is stored.
  */
 export async function addBackupToHistory(client: Client, destination: Destination, backup: string): Promise<void> {
   const password = await findPassword(client);
   const repository = password === undefined ? undefined : repositoryName(password);
   await updateDestinationRecord(client, destination.name, {
+    // Only a scheduled archive has an `owner` in its name.
     ...(parseBackupName(backup)?.owner === undefined ? {} : { archive: backup }),
     ...(repository !== undefined && (await hasRepository(destination, repository)) ? { repository } : {}),
   });
@@ -167,7 +169,7 @@ export async function checkDestination(
   if (loss !== undefined) throw new BackupError(`${vanishedPhrase} ${to}, so nothing was written there. ${loss}`);
 }
 
-/** Like `checkDestination`, but for a report: it changes nothing, and returns the problem. */
+/** Describes the backups that the destination has lost, if any. Unlike `checkDestination`, it changes nothing. */
 export async function findLoss(client: Client, destination: Destination): Promise<string | undefined> {
   const inspection = await inspectDestination(client, destination);
   const loss = inspection.isAccepted ? undefined : describeLoss(destination.name, inspection);

@@ -90,8 +90,8 @@ export class GroupBackup {
     const unneededSnapshotIds = [...this.#createdSnapshots.keys()].filter(
       (id) => !this.#members.some(({ saved }) => saved?.snapshotId === id),
     );
-    // An unused snapshot that is tagged as consistent must be removed now. The other unused snapshots are removed after
-    // the backup.
+    // Remove an unneeded snapshot now if it is tagged as consistent, because a restore would trust that tag if this
+    // backup were interrupted. The other unneeded snapshots are removed after the backup.
     const wronglyTaggedIds = unneededSnapshotIds.filter((id) => this.#createdSnapshots.get(id) !== "inconsistent");
     supersededSnapshotIds.push(...unneededSnapshotIds.filter((id) => !wronglyTaggedIds.includes(id)));
     if (wronglyTaggedIds.length > 0)
@@ -147,6 +147,9 @@ export class GroupBackup {
     return { job, directory: pool.dataPath(volume), poolVolume: canSnapshot ? volume : undefined };
   }
 
+  /**
+   * Throws if an operation such as a restore has blocked the data (with a "hold"), or if another node now serves it.
+   */
   async #checkUsableOnNode(job: StorageJob): Promise<void> {
     const { client, nodeName } = this.#effects;
     if (job.kind === "path") {
@@ -231,7 +234,7 @@ export class GroupBackup {
 
   async #frozenPass(limitMs: number): Promise<Map<Member, BackupSummary>> {
     const { clock, freezer, pool } = this.#effects;
-    // Acquire the node's restic slot before freezing, so that frozen pods never wait for another job.
+    // Wait for this job's turn to run restic before freezing, so that frozen pods never wait for another job.
     await this.#run.resticSlot.acquire();
     const before = await this.#containers();
     const summaries = new Map<Member, BackupSummary>();
@@ -300,7 +303,7 @@ export class GroupBackup {
   }
 
   /**
-   * Records `summaries` as the members' results. A member without a summary is first backed up from its pool snapshot,
+   * Stores `summaries` as the members' results. A member without a summary is first backed up from its pool snapshot,
    * which was taken at the same instant.
    */
   #finishMembers(summaries: ReadonlyMap<Member, BackupSummary>, consistency: Consistency): Promise<void> {

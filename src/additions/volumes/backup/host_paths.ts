@@ -16,13 +16,13 @@ export interface PathEffects {
   readonly files: Pick<PodFiles, "resolve" | "kindOf" | "list" | "readFile">;
 }
 
-/** The name of the directory in which a restore keeps the staged data and the data that it replaced. */
+/** The name of the directory in which a restore keeps its temporary files and the data that it replaced. */
 const restoreDirectoryName = ".wherry-restore";
 
 export type InspectedPath =
   /** The resolved path to back up, with the patterns to exclude inside it. */
   | { readonly path: string; readonly excludes: readonly string[] }
-  /** Why the path is not backed up, worded to follow "It is left out because". */
+  /** Why the path is not backed up, such as "it is a socket or a device". */
   | { readonly skipped: string };
 
 /**

@@ -1,6 +1,7 @@
 /**
- * Reads and clears the `lastGood` backup that is recorded for each volume, host path, dump and image. Status reports
- * show these records, so they must not refer to a backup that no longer exists.
+ * Each volume, host path, dump and image has a backup status, whose `lastGood` field names its last successful backup.
+ * This module reads and clears that field. `wherry status` shows it, so it must not name a backup that no longer
+ * exists.
  */
 
 import type { Client } from "../../../client/client.ts";

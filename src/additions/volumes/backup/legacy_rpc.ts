@@ -1,7 +1,7 @@
 /**
- * Compatibility with the "backup" node RPC of earlier Wherry releases, used while a cluster is being upgraded. An
- * earlier request lists only volumes and images. The node itself decides which volumes to capture together, and runs
- * the dump commands of all its pods.
+ * Compatibility with the "backup" node RPC of earlier Wherry releases, used while a cluster is being upgraded. A
+ * request in that legacy format lists only volumes and images. The node itself decides which volumes to capture
+ * together, and runs the dump commands of all its pods.
  */
 import { z } from "zod";
 import { describeError } from "../../../env/log.ts";
@@ -66,7 +66,8 @@ export function legacyNamesByItem(jobs: Jobs): Map<string, Pick<LegacyResult, "k
 }
 
 /**
- * Converts a request from an earlier release into backup jobs. The request has no item IDs, so they are made up here.
+ * Converts a request from an earlier release into backup jobs. The request has no item IDs, so they are derived from
+ * the names of the volumes, pods and images.
  */
 export function jobsOfLegacyRequest({ volumes, images }: LegacyRequest, pods: readonly Observed<Pod>[]): Jobs {
   let groups = volumes.map((job): VolumeJob[] => [

@@ -1,6 +1,6 @@
 /**
- * Runs after each scheduled backup: verifies part of the restic repository that holds the volume data, then deletes the
- * expired backups. An "archive" is the file with a backup's API objects.
+ * Runs after each scheduled backup: checks the integrity of a part of the restic repository that holds the volume data,
+ * then deletes the expired backups. An "archive" is the file with a backup's API objects.
  */
 
 import { abortAfter, rfc3339 } from "../../../env/clock.ts";
@@ -26,26 +26,28 @@ import { backupsKeptBeyondPolicy, expiredSnapshots } from "./retention.ts";
 import { labelSnapshots } from "./tags.ts";
 
 /**
- * The number of parts that the repository is split into for verification. One part is read each day, so all data is
- * read once a week.
+ * The number of parts that the repository is split into for the integrity check. One part is read each day, so all data
+ * is read once a week.
  */
 const checkPartCount = 7;
 /**
- * The minimum time between verifications. It is less than a day, so that a daily backup that finishes early does not
- * skip its verification.
+ * The minimum time between integrity checks. It is less than a day, so that a daily backup still gets its check if it
+ * finishes earlier than on the day before.
  */
 const checkIntervalMs = 20 * 3_600_000;
 const preflightTimeoutMs = 60_000;
 
+/** The time (`checked`) and part number of the last successful integrity check, and the error of a failed check. */
 export type CheckState = Pick<BackupState, "checked" | "checkedPart" | "checkProblem">;
 
 export interface MaintenanceOptions {
   readonly destination: Destination;
+  /** The location and credentials with which nodes open the restic repository in `destination`. */
   readonly target: Omit<Repository, "password">;
   readonly retention: Omit<PruneOptions, "neededBackups">;
   /**
-   * The verification state after the previous backup. Absent if the schedule saves no volumes and no verification has
-   * failed.
+   * The state of the integrity check after the previous backup. Undefined turns the check off, which is the case if the
+   * schedule saves no volumes and no check has failed.
    */
   readonly previousCheck: CheckState | undefined;
 }
@@ -53,6 +55,7 @@ export interface MaintenanceOptions {
 export interface MaintenanceResult {
   readonly check: CheckState;
   readonly pruned: PruneResult;
+  /** The backups that are kept although the retention policy alone would delete them. */
   readonly kept: readonly KeptBackup[];
 }
 
@@ -76,6 +79,7 @@ export async function maintainDestination(
   const problems: string[] = [];
   const recordProblem = (error: unknown) => void problems.push(describeError(error));
   let check: CheckState = { ...previousCheck };
+  // `unadoptedCount` counts the backups of earlier schedules, which this schedule may not delete.
   let [unadoptedCount, kept] = [0, [] as KeptBackup[]];
   try {
     const password = await findPassword(cluster.client);
@@ -108,8 +112,8 @@ export async function maintainDestination(
     if (remainingFiles.has(retention.latestBackup)) {
       await dropLastGood(cluster.client, target.to, (backup) => !remainingFiles.has(backup));
       const isExpired = (backup: string) => !remainingFiles.has(backup) && isManaged(backup, retention);
-      // `restic prune` rewrites data, so it runs only after the daily verification. For a schedule without
-      // verification, it runs whenever a snapshot is forgotten.
+      // `restic prune` rewrites data, so it runs only after the daily integrity check. For a schedule without that
+      // check, it runs whenever a snapshot is forgotten.
       const pruneMode = shouldCheck ? "always" : previousCheck === undefined ? "if-changed" : "never";
       const { released = [] } = retention.schedule;
       if (intactRepository !== undefined)
@@ -212,7 +216,7 @@ interface ForgetOptions {
 
 /**
  * Runs `restic forget` on the snapshots of expired backups. Returns the expired backups that still have a snapshot,
- * because it is the last copy of its data.
+ * because that snapshot is the last copy of its data.
  */
 async function forgetExpiredSnapshots(
   { caller }: VolumeCluster,

@@ -1,7 +1,7 @@
 /**
  * A backup's manifest lists the items (volumes, host paths, dumps and images) that the backup should contain, and which
  * of them it does contain. It is written last, next to the archive of API objects. It is encrypted with the restic
- * repository's password, which is available to both the cluster and the holder of the backup's key.
+ * repository's password, which is available to both the cluster and anyone who has the backup's key.
  */
 import { createCipheriv, createDecipheriv, createHmac } from "node:crypto";
 import { z } from "zod";
@@ -13,11 +13,12 @@ import { writeSmallFile } from "./repository.ts";
 import { Consistency } from "./tags.ts";
 
 const ManifestItem = z.object({
-  /** The item's ID. This and the next four fields are copied from the inventory's `Item`. */
+  /** The item's ID, which is the same in every backup, such as "claim/shop/data". */
   id: z.string(),
   kind: z.enum(itemKinds),
   title: z.string(),
   namespace: z.string().optional(),
+  /** The ID shared by the items that the same pods use, which must be restored together. */
   group: z.string(),
   node: z.string().optional(),
   /** The PersistentVolume's name. */
@@ -31,7 +32,15 @@ const ManifestItem = z.object({
   excludes: z.array(z.string()),
   /** The item's restic snapshot. Its ID may be abbreviated. */
   snapshot: z.object({ id: z.string(), bytes: z.number(), consistency: Consistency.optional() }).optional(),
-  /** Why the item has no snapshot, or no consistent one. Every cause except "failed" is intentional. */
+  /**
+   * Why the item has no snapshot, or no consistent snapshot. The causes are:
+   * - "excluded": the user excluded the item.
+   * - "on-request": the item is saved only if the user opts in, and the user has not.
+   * - "system": the item is a system directory, socket or device.
+   * - "unsupported": Wherry cannot read this kind of storage, such as NFS.
+   * - "deleted": the item was deleted during the backup.
+   * - "failed": saving the item failed. Only this cause is an error.
+   */
   gap: z
     .object({
       cause: z.enum(["excluded", "on-request", "system", "unsupported", "deleted", "failed"]),

@@ -192,10 +192,12 @@ export class NodeBackup {
   /**
    * Runs the jobs of each namespace in sequence. The namespaces take turns to run restic.
    *
-   * Dumps and images are streamed to restic after the groups have been saved, for two reasons. A dump occupies restic
-   * for as long as its command runs, and a stream needs an extra `restic unlock` unless an earlier job has shown that
-   * the repository has no stale lock. However, streaming does not wait for another namespace whose backup commands are
-   * slow.
+   * Groups are saved before the streamed jobs (dumps and images), for two reasons:
+   * - A dump occupies restic for as long as its command runs.
+   * - A stream cannot be retried after a stale repository lock, so it must run `restic unlock` first. That step is
+   *   skipped if a group was already saved.
+   *
+   * Streamed jobs do not wait for the groups of another namespace whose backup commands are slow.
    */
   async #saveAll(request: SaveRequest, run: NodeRun, onFinished: (results: JobResult[]) => void): Promise<void> {
     const effects = this.#effects;
@@ -215,7 +217,7 @@ export class NodeBackup {
       const saveGroups = async () => {
         for (const group of groups.filter((one) => one.namespace === namespace))
           await runJob(async (jobRun) => {
-            // A command of another backup may hold the lock.
+            // A concurrent backup may hold the namespace's lock while it runs a slow backup command in a pod.
             const unlock = await jobRun.resticSlot.waitForCommand(lock.acquire(run.signal));
             return new GroupBackup(effects, jobRun, group).save().finally(unlock);
           });

@@ -15,7 +15,7 @@ export interface NodeRun {
   /** The name of the backup's archive file. */
   readonly backup: string;
   readonly signal: AbortSignal;
-  /** The ID of the restic parent snapshot for each volume, dump or image, keyed by `subjectOf`. */
+  /** The ID of the restic parent snapshot for each volume, dump or image, keyed by `itemKeyOf` (tags.ts). */
   readonly parentSnapshotIds: ReadonlyMap<string, string>;
   /** The IDs of the snapshots to remove with `restic forget` after the backup has finished. */
   readonly supersededSnapshotIds: string[];

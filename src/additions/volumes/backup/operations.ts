@@ -109,6 +109,7 @@ const JobResult = z.object({
   skipped: z.string().optional(),
   /** The exclude patterns that the node added to those of the job. */
   excludes: z.array(z.string()).optional(),
+  /** How long the item's pods were paused. */
   frozenMs: z.number().optional(),
 });
 export type JobResult = z.infer<typeof JobResult>;
@@ -157,9 +158,12 @@ const MaintenanceRequest = z.object({
   repository: Repository,
   /** If set, the repository is verified first, by reading part number `part` of `parts` of its data. */
   check: z.object({ part: z.int().min(1), parts: z.int().min(1).max(256) }).optional(),
-  /** The backups whose snapshots are forgotten. The last good snapshot of each volume, path and dump is kept. */
+  /**
+   * The backups whose snapshots are removed with `restic forget`, except each volume's, path's and dump's last good
+   * one.
+   */
   forget: z.array(z.string()),
-  /** The backups in `forget` for which even a last good snapshot is forgotten. */
+  /** The backups in `forget` that the user allowed to be deleted, even if they have an item's last good snapshot. */
   released: z.array(z.string()).optional(),
   prune: z.boolean(),
 });

@@ -12,10 +12,11 @@ export type UnsavedReason = NonNullable<ManifestItem["gap"]>;
 /** An item's result. The item has a good backup if `saved` is set and `gap` is not. */
 export interface Outcome extends Pick<JobResult, "saved" | "frozenMs"> {
   readonly item: Item;
+  /** Why the item has no good snapshot. The field has the same name in the backup's stored manifest. */
   readonly gap?: UnsavedReason | undefined;
   /** The item's own exclude patterns, and those that the node added. */
   readonly excludes: readonly string[];
-  /** True if the item failed only because its node lacks restic or does not see the destination. */
+  /** True if the item failed only because its node lacks restic or cannot access the backup destination. */
   readonly needsSetup?: boolean | undefined;
 }
 
@@ -24,6 +25,7 @@ export const hasFailed = ({ gap }: Outcome): boolean => gap?.cause === "failed";
 export const unsavedOutcome = (item: Item, gap: UnsavedReason): Outcome => ({ item, gap, excludes: item.excludes });
 
 export function outcomeOf(item: Item, { saved, problem, skipped, frozenMs, excludes = [] }: JobResult): Outcome {
+  // A node skips only paths that are not workload data, such as system directories. Their stored cause is "system".
   if (skipped !== undefined) return unsavedOutcome(item, { cause: "system", reason: skipped });
   const isGood = saved !== undefined && saved.consistency !== "inconsistent" && problem === undefined;
   const gap = isGood ? undefined : ({ cause: "failed", reason: problem ?? "its node gave no reason" } as const);

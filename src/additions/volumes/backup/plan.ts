@@ -26,11 +26,14 @@ export function plannedUnsavedReason(
   { kind, coverage }: Item,
   { bindMounts }: BackupSettings,
 ): UnsavedReason | undefined {
+  // `coverage` says whether backups include the item. "invalid" means that they should, but that a problem such as a
+  // bad annotation prevents it.
   if (coverage.action !== "save" && coverage.action !== "invalid")
     return { cause: coverage.action, reason: coverage.reason };
   if (kind === "bind-mount" && bindMounts === false) return { cause: "excluded", reason: "--no-bind-mounts is set" };
   if (kind === "bind-mount" && bindMounts === undefined)
     return {
+      // "on-request" means that the item is saved only after the user opts in.
       cause: "on-request",
       reason: 'the schedule is from an earlier release: run "wherry backup schedule --bind-mounts"',
     };

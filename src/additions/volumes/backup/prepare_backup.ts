@@ -33,8 +33,8 @@ export interface VolumeBackupOptions extends PreflightOptions {
 
 export interface PreparedBackup {
   /**
-   * If true, `save` writes a key file and a manifest (the list of saved and missing items) beside the archive. The
-   * archive records this flag.
+   * If true, `save` writes a key file (the encrypted restic password) and a manifest (the list of saved and missing
+   * items) beside the archive. The archive records this flag.
    */
   readonly hasVolumeData: boolean;
   /**
@@ -53,6 +53,7 @@ export async function prepareVolumeBackup(options: VolumeBackupOptions): Promise
   const input = await readInventoryInput(client);
   const statuses = await readItemStatuses(client);
   const toSave = (items: readonly Item[]) => items.filter((item) => plannedUnsavedReason(item, settings) === undefined);
+  // These ConfigMaps list the releases of each deployed application. Their images are saved too, for rollbacks.
   const deploymentRecords = await client.listAll(configMapKind, { labelSelector: recordLabel });
   const images = [...new Set([...imagesInUse(input), ...deploymentRecords.items.flatMap(builtImagesOfReleases)])];
   const nodes = await checkNodes(options, toSave(takeInventory(input)), images);

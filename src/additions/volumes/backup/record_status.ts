@@ -44,6 +44,7 @@ export async function readItemStatuses(client: Client): Promise<ItemStatuses> {
 function resultOf({ item, saved, gap }: Outcome): VolumeBackupStatus["lastAttempt"]["result"] | undefined {
   if (gap === undefined) return "good";
   if (gap.cause === "failed") return saved === undefined ? "failed" : "inconsistent";
+  // The item was meant to be saved, but its node found that it is a system directory, socket or device.
   const isSkippedByNode = gap.cause === "system" && item.coverage.action === "save";
   return isSkippedByNode || item.coverage.action === "excluded" ? "excluded" : undefined;
 }

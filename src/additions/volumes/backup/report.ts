@@ -99,8 +99,8 @@ export function summariseProblems(report: VolumeBackupReport): string | undefine
 }
 
 /**
- * Lists the failures. Items that were not saved at all come first, because they are the root cause: related volumes are
- * marked as failed because of them.
+ * Lists the failures. Items that were not saved at all come first, because they are the root cause: such a failure also
+ * fails the other volumes of the same pods.
  */
 function failuresOf({ items, problems }: VolumeBackupReport): string[] {
   const failed = items.filter(hasFailed).sort((a, b) => Number(a.saved !== undefined) - Number(b.saved !== undefined));

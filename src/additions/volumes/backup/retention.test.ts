@@ -136,7 +136,7 @@ test.each(Array.from({ length: 16 }, (_, seed) => seed))(
         if (format !== "objects-only" && states.every((state) => state === "good"))
           backups.unshift({ backup, generation: destination.generation });
         if (states.some((state) => state === "excluded" || state === "absent")) onceOmittedItemSets.add(itemSet);
-        // Older releases do not record which items belong together.
+        // Backups of older releases do not say which items belong together, so retention cannot protect their groups.
         if (itemSet.length > 1 && destination.manifests.size === 0 && oldFormatNights > 0) {
           backups.length = 0;
           continue;

@@ -2,7 +2,8 @@
  * Decides which scheduled backups to keep. DESIGN.md states the rules.
  *
  * A backup consists of an archive file with the API objects, and a restic snapshot of each item (a volume, host path,
- * dump or image). Items that must be restored together form a group. If the user releases a backup, it may be deleted.
+ * dump or image). Items that must be restored together form a group. A "released" backup is one that the user has
+ * allowed to be deleted, even if it has the last copy of an item.
  */
 
 import { normalizedTag } from "../../../node/images/exchange.ts";
@@ -30,6 +31,7 @@ interface Backup {
   readonly name: string;
   /** Higher for a newer backup. */
   readonly recency: number;
+  /** Whether the file with the encrypted restic password exists. A restore needs that file. */
   readonly hasKeyFile: boolean;
   readonly hasManifest: boolean;
   readonly entries: readonly BackupEntry[];
@@ -39,6 +41,7 @@ interface Backup {
 
 /** The history of one item, or of one group of items, across all backups. */
 interface Series {
+  /** One key for each item, from one of the `keyFunctions`. */
   readonly keys: readonly string[];
   /** The IDs of the items. */
   readonly items: readonly string[];
@@ -80,8 +83,8 @@ export function backupsKeptBeyondPolicy(
     retainedNames.add(backup);
     kept.set(backup, { backup, reason, namespace });
   };
-  // Without the list of snapshots, the last good backups are unknown. In that case, the `whyUnknown` loop below keeps
-  // every backup that may have data.
+  // Without the list of snapshots, the last good backups are unknown. In that case, the `whyContentsUnknown` loop below
+  // keeps every backup that may have data.
   const series = contents.snapshots === undefined ? [] : seriesOf(backups);
   for (const one of series)
     for (const name of one.tracksSpecificVolume ? [] : retainedGoodBackups(one, backups, policy))
@@ -186,8 +189,8 @@ function stateIn({ byKey }: Backup, { keys }: Series): BackupEntry["state"] | un
 }
 
 /**
- * Returns the good backups of the series that the policy retains. After the item disappears from the manifests, each
- * new backup also counts against the policy, so that the backups of a deleted PVC expire normally.
+ * Returns the good backups of the series that the policy retains. Failed backups do not use up the policy's counts.
+ * Backups taken after the item was deleted do, so that the backups of a deleted PVC expire normally.
  */
 function retainedGoodBackups(series: Series, backups: readonly Backup[], policy: RetentionPolicy): string[] {
   const lastAttemptIndex = backups.findIndex((backup) => stateIn(backup, series) !== undefined);

@@ -87,8 +87,8 @@ export interface ScheduleActions {
 }
 
 /**
- * The maximum length of the `released` list. Only the latest entries matter, because the next run deletes a released
- * backup.
+ * The maximum length of `schedule.released`, the list of backups that the user has allowed to be deleted. Old entries
+ * can be dropped, because the next scheduled backup deletes the listed backups.
  */
 const maxReleased = 1000;
 
@@ -110,12 +110,14 @@ export async function setSchedule(
     ...settings,
     version: 1,
     id: oldSchedule === undefined ? uuid(random) : scheduleIdOf(oldSchedule),
+    // The backups of earlier schedules that the user has allowed this schedule to prune.
     adopted: sameDestinationSchedule?.adopted,
     released: released.length === 0 ? undefined : released,
     set: setAt,
   };
   if (oldSchedule !== undefined) await saveToHistory(client, oldSchedule);
   if (acceptMissing === true) await updateDestinationRecord(client, settings.to, { acceptsMissing: true });
+  // `kept` lists the backups that outlive the retention policy, and `due` is the time of the next backup.
   const kept = sameDestinationSchedule && (await findBackupState(client))?.kept;
   const check = await lastIntegrityCheck(client, settings.to);
   await writeBackupState(client, { ...publicSettingsOf(schedule), ...check, kept, due: setAt });

@@ -3,11 +3,11 @@ import { z } from "zod";
 import type { Snapshot } from "./restic.ts";
 
 /**
- * How writes were excluded while the volume was read:
+ * How writes were prevented while the volume was read:
  * - "snapshot": it was read from a file system snapshot.
  * - "frozen": its pods were paused.
  * - "unused": no pod used it.
- * - "inconsistent": writes were not excluded.
+ * - "inconsistent": pods may have written to it.
  */
 export const Consistency = z.enum(["snapshot", "frozen", "unused", "inconsistent"]);
 export type Consistency = z.infer<typeof Consistency>;

@@ -1,7 +1,7 @@
 /**
- * Coordinates the nodes during one volume backup, records the results, and writes the manifest. An "item" is a volume,
- * host path, dump or image. A "group" is a set of items that succeed or fail together. The "archive" is the backup's
- * file of API objects.
+ * Coordinates the nodes during one volume backup, records the results, and writes the manifest (the list of saved and
+ * missing items). An "item" is a volume, host path, dump or image. A "group" is a set of items that succeed or fail
+ * together. The "archive" is the backup's file of API objects.
  */
 
 import { rfc3339 } from "../../../env/clock.ts";
@@ -76,6 +76,9 @@ export class VolumeBackup {
   readonly #outcomes: Outcome[] = [];
   readonly #problems: string[];
   readonly #warnings: string[];
+  /**
+   * The IDs of snapshots that are no longer needed, such as one of a running pod that a consistent snapshot replaced.
+   */
   readonly #supersededSnapshots: string[] = [];
   /** Makes the groups finish one at a time, because they all write their results to the same ConfigMap. */
   #finishGroupQueue = Promise.resolve();

@@ -1,8 +1,9 @@
 /**
- * Fences replicated volumes on the node that holds them, so that a standby can take over safely.
+ * Fences replicated volumes on their holder (the node that serves them), so that a standby can take over safely.
  *
- * The node renews a lease on each volume by reading the volume's replica record. It sends the expiry times ("orders")
- * to the guard, a separate process that freezes pods whose lease has expired.
+ * The node renews a lease on each volume by reading the volume's "record" (the replication state in an annotation of
+ * the PersistentVolume). It sends the expiry times ("orders") to the guard, a separate process that freezes pods whose
+ * lease has expired.
  *
  * A volume is "armed" while the guard protects it. Only armed volumes fail over automatically. A volume's "epoch"
  * increases whenever the volume changes nodes.
@@ -63,7 +64,7 @@ const retryGuardMs = 60_000;
 export class Fence {
   readonly #options: FenceOptions;
   readonly #leases = new Map<string, Lease>();
-  /** The volumes that this node holds according to its cache. */
+  /** The volumes that this node holds according to the informer cache. */
   readonly #cachedHeldVolumeNames = new Set<string>();
   /** The orders that the guard has confirmed, by pod UID. Undefined if the guard is not running. */
   #orders: ReadonlyMap<string, GuardOrder> | undefined;
@@ -136,7 +137,7 @@ export class Fence {
     }
   }
 
-  /** Disarms all volumes and releases the guard, so that the pods keep running while Wherry is stopped. */
+  /** Disarms all volumes and stops the guard, so that the pods keep running while Wherry is stopped. */
   async disarm(): Promise<void> {
     this.#isStopping = true;
     await this.#requestPass();

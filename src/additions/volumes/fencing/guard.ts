@@ -9,8 +9,8 @@ export const watchdogSeconds = 10;
 export interface GuardOrder {
   readonly podUid: string;
   /**
-   * The pod's volumes and their ownership epochs, without white space. The guard stores this for the next Wherry
-   * process, but does not use it.
+   * The pod's volumes and their epochs (counters that increase when a volume changes nodes), such as "pv-a=1,pv-b=2".
+   * It must not contain white space. The guard stores this for the next Wherry process, but does not use it.
    */
   readonly epochs: string;
   /** The time (on the `Guard.nowMs` clock) at which to freeze the pod, or "kill" to kill it. */
@@ -22,8 +22,8 @@ export interface Guard {
   /** Milliseconds since the host booted, including the time that it was suspended. */
   nowMs(): number;
   /**
-   * Returns the orders that a previous Wherry process left since the last boot, or undefined if that process released
-   * the guard.
+   * Returns the orders that a previous Wherry process left since the last boot, or undefined if that process stopped
+   * the guard with `release`.
    */
   readInheritedOrders(): Promise<readonly GuardOrder[] | undefined>;
   /** Whether the pod has a parent cgroup that the guard can freeze. Its sandbox must have started. */

@@ -1,7 +1,8 @@
 /**
  * The rules for a node's lease on a replicated volume. The node that holds the volume renews its lease by reading the
- * volume's replica record. If the lease expires, a separate guard process freezes the volume's pods. This applies only
- * to an "armed" volume, which means that automatic failover is active for it. Does no I/O.
+ * volume's replica record (an annotation of the PersistentVolume). If the lease expires, a separate guard process
+ * freezes the volume's pods. This applies only to an "armed" volume, which means that automatic failover is active for
+ * it. Does no I/O.
  */
 import { grantsLease, type ReplicaRecord } from "../../../kinds/storage/replicated.ts";
 import type { GuardOrder } from "./guard.ts";
@@ -64,7 +65,10 @@ export function hasVolumeMoved(epochs: Epochs, leases: ReadonlyMap<string, Lease
   return [...epochs].some(([name, epoch]) => (leases.get(name)?.epoch ?? epoch) !== epoch);
 }
 
-/** Returns the pod's deadline for the guard, or undefined if the pod uses none of `guardedVolumes`. */
+/**
+ * Returns the instruction that tells the guard when to freeze or kill the pod, or undefined if the pod uses none of
+ * `guardedVolumes`.
+ */
 export function guardOrderFor(
   podUid: string,
   epochs: Epochs,

@@ -23,14 +23,12 @@ export interface ExpectedPod extends Workload {
   readonly movingClaims: readonly string[];
 }
 
-/**
- * The stages of a volume's move to the target node, in order of arrival. A "leaving" volume has not started to move
- * there yet.
- */
+/** The stages of a volume's move to the target node. A lower number arrives earlier. */
 const stages = { arrived: 0, moving: 1, notStarted: 2 };
 
 function stageOf({ holder, standby, state, requested }: ReplicaRecord, nodeName: string): number {
   if (holder === nodeName) return stages.arrived;
+  // "Switching" is the state during a planned move, and "Fencing" is the state during a failover.
   const isMoving = (state === "Switching" || state === "Fencing") && (requested?.node ?? standby) === nodeName;
   return isMoving ? stages.moving : stages.notStarted;
 }
@@ -43,14 +41,15 @@ function willStandbyTakeOver(
   const node = nodes.find(({ metadata }) => metadata.name === holder);
   const ready = node?.status.conditions?.find(({ type }) => type === "Ready");
   if (node !== undefined && ready?.status !== "Unknown") return node.spec.unschedulable === true;
+  // "Protected" means that the standby's copy is current, and `armed` that automatic failover is enabled.
   return state === "Protected" && armed && failoverBlocked === undefined;
 }
 
 /**
  * Returns the pods that will arrive on the node before `groupVolumes` do, in order of arrival.
  *
- * The order depends only on the replica records, so all groups agree on it. This prevents groups that move at the same
- * time from counting on the same free capacity.
+ * The order depends only on the replication state that is stored on the PersistentVolumes, so all groups agree on it.
+ * This prevents groups that move at the same time from counting on the same free capacity.
  */
 export function expectedPods(
   objects: ClusterObjects,

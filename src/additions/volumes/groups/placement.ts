@@ -99,8 +99,8 @@ export class Placement {
       arrivingNames.push(`${workload.name} in ${workload.namespace}`);
     }
     const claims = group.items.flatMap(({ claim }) => claim?.metadata.name ?? []);
-    // These volumes hold the VOLUME paths of Compose images. They move too, so skip the plugin that pins the pod to
-    // their current node.
+    // An "image volume" is the Docker volume behind a VOLUME path of a Compose service's image. Such volumes move too,
+    // so skip the plugin that pins the pod to their current node.
     const hasImageVolumes = group.items.some(({ kind }) => kind === "image-volume");
     const filterPlugins = this.#plugins.filter(({ name }) => !hasImageVolumes || name !== "ComposeImageVolumes");
     // Retry the workloads that do not fit after placing the others, because one workload may have a pod affinity to

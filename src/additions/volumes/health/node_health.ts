@@ -20,7 +20,10 @@ const NodeHealth = z.object({
   /** The pool's total and free space. Absent if the node never had a pool, or if `poolProblem` is set. */
   poolSpace: z.object({ totalBytes: z.number(), freeBytes: z.number() }).optional(),
   poolProblem: z.object({ isFull: z.boolean(), message: z.string() }).optional(),
-  /** The corrupt files that the last btrfs scrub found. */
+  /**
+   * The corrupt files that the last btrfs scrub found. `part` is "data" for the writable volume, or "copy" for a
+   * replica.
+   */
   poolDamage: z
     .object({ volumes: z.array(z.object({ volume: z.string(), part: z.string(), file: z.string() })).readonly() })
     .optional(),

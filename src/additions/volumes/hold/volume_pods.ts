@@ -8,7 +8,7 @@ import { lastPodAnnotation } from "../../wherry_api/storage/image_volumes.ts";
 /** The pods that are assigned to a node and may still run containers on the volume. */
 export async function podsOfVolume(client: Client, volume: Observed<PersistentVolume>): Promise<Observed<Pod>[]> {
   const { namespace, name } = volume.spec.claimRef ?? {};
-  // If the volume backs a VOLUME instruction of a container image, the pod spec does not list it. An annotation on the
+  // A pod spec does not list the volumes that Wherry creates for an image's VOLUME instructions. An annotation on the
   // PersistentVolume has the pod's UID instead.
   const lastPodUid = volume.metadata.annotations?.[lastPodAnnotation];
   if (!namespace || !name) return [];

@@ -2,8 +2,9 @@
  * Queries nodes for the age of their copies of replicated volumes.
  *
  * The "holder" is the node that serves a volume, and the "standby" is the node that it replicates to. Volumes that are
- * used together form a "group". Replication works in "rounds": each round snapshots all volumes of a group at the same
- * instant. The age of a copy is the age of the round that a failover would use.
+ * used together form a "group". A "round" is a set of snapshots, one for each volume of a group, taken at the same
+ * instant. A failover uses the newest complete round, so that round determines the age of a copy. A "record" is a
+ * volume's replication state, which is stored in an annotation of its PersistentVolume.
  */
 import type { PersistentVolume } from "../../../kinds/core/persistent_volume.ts";
 import type { Observed } from "../../../kinds/kind.ts";
@@ -30,8 +31,8 @@ export interface OtherCopy {
 async function readCopy(reader: StatusReader, node: string, volume: string, record: ReplicaRecord): Promise<OtherCopy> {
   const otherVolumeNames = (record.group ?? []).filter((name) => name !== volume);
   const statuses = await readGroupStatus(reader, node, [volume, ...otherVolumeNames], timeoutMs);
-  // Do not use the record's `copiedAt`, because a node whose disk was rolled back has an older copy than the record
-  // states.
+  // Use the ages that the node reports instead of the record's `copiedAt`. If the node's disk was restored from an
+  // older image, its copy is older than the record states.
   const [ageMs, ownAgeMs] = [statuses, statuses.slice(0, 1)].map((subset) => newestRound(subset)?.ageMs);
   return { volume, ageMs, ownAgeMs, stranded: statuses[0]?.stranded };
 }

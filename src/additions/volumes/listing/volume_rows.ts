@@ -30,6 +30,7 @@ export function volumeRow(volume: Observed<PersistentVolume>, copyAgeMs: number 
       reason: record.reason ?? record.failoverBlocked,
       copyAgeSeconds: copyAgeMs === undefined ? undefined : Math.ceil(copyAgeMs / 1000),
     },
+    // A "hold" is a stored marker that keeps pods from using data during an operation such as a restore.
     hold: hold && { operation: hold.operation, message: describeHold(hold) },
   };
 }

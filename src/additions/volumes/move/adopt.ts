@@ -70,7 +70,8 @@ export async function adoptDirectory(
   const warnings = hold === undefined ? await checkGroup(cluster, volume, nodeName, path) : [];
   const command = `wherry volume adopt ${volumeArguments(volume)}`;
   const flags = `--node ${nodeName} --path ${shellQuote(path)}${options.allowEmpty ? " --allow-empty" : ""}`;
-  // The hold keeps pods from using the volume. It records the commands that finish or cancel an interrupted adoption.
+  // A hold is an annotation that keeps pods from using the volume. It also stores the commands that finish or cancel an
+  // interrupted adoption.
   const holdRequest = {
     operation: "adopt",
     reason: `it is adopting ${path} on node ${nodeName}`,
@@ -114,8 +115,9 @@ async function checkGroup(cluster: VolumeCluster, volume: Volume, nodeName: stri
     const verb = canMove ? "move" : "adopt";
     const command =
       item.volume && `wherry volume ${verb} ${volumeArguments(item.volume)} ${canMove ? "--to" : "--node"} ${nodeName}`;
-    // Require the user to move the group first, because a move would be rejected after the adoption. A move needs this
-    // volume's data at its recorded location, and an unused directory name on the target.
+    // After the adoption, `wherry volume move` would reject the group, so require the user to move it first. Do so only
+    // if that move can succeed: this volume's data must still be at its old location, and the move's target directory
+    // must not be the directory that is being adopted.
     const shouldMoveGroupFirst =
       canMove &&
       locationOf(volume)?.nodeName === pinnedNode &&

@@ -279,8 +279,8 @@ export async function cancelMove(cluster: VolumeCluster, volumeName: string, opt
   );
   if (!hasUnswitchedVolume && !moving.some(({ cancelled }) => cancelled)) throw alreadyMovedError();
 
-  // Cancel the holds of the volumes that are still on the source node first. After that, no other command can finish
-  // the move.
+  // Mark the holds as cancelled, starting with the volumes that are still on the source node. A volume with a cancelled
+  // hold cannot switch to the target, so a concurrent command can then no longer finish the move.
   const ordered = moving.toSorted((a, b) => Number(isSwitched(a.volumeName)) - Number(isSwitched(b.volumeName)));
   for (const { volumeName: name } of ordered)
     await updateHold(client, name, (hold, latest) => {

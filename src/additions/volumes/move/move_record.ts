@@ -20,7 +20,10 @@ const MoveRecord = z.object({
   volumes: z.string().optional(),
   /** The move's ID, which is the same for all volumes that move together. */
   id: z.string().optional(),
-  /** Set before the target's copy is discarded, so that a concurrent command can no longer switch to it. */
+  /**
+   * Set before the target's copy is discarded, so that a concurrent command can no longer point the volume at that
+   * copy.
+   */
   cancelled: z.literal("true").optional(),
 });
 export type MoveRecord = z.infer<typeof MoveRecord>;

@@ -33,7 +33,10 @@ export const inspectDirectory: Operation<VolumeRequest & { path?: string | undef
 const CopyProgress = z.object({ bytes: z.number() });
 export type CopyProgress = z.infer<typeof CopyProgress>;
 
-/** Asks the target node to copy the volume while its pods run. `id` identifies this attempt on both nodes. */
+/**
+ * Asks the target node to copy the volume while its pods run. `id` links this request to the later `copyRemainder`
+ * request.
+ */
 export const copyLive: Operation<VolumeRequest & { id: string }, CopyProgress, CopyProgress> = {
   name: "move-copy",
   allowed: "admins",

@@ -64,7 +64,8 @@ export async function relocate(
       const locationAnnotation = copy.metadata.annotations?.[imageVolumeKey];
       if (locationAnnotation === undefined || name === undefined) return;
       // For a Docker volume that backs an image's VOLUME path, the PVC has a copy of the location annotation, so update
-      // that too. Only restores use the PVC's copy. Nodes ignore the node name in it.
+      // that too. The two writes need not be atomic, because only a restore reads the node name in the PVC's
+      // annotation.
       const patch = { metadata: { annotations: { [imageVolumeKey]: locationAnnotation } } };
       await client
         .patch(persistentVolumeClaimKind, { namespace, name }, "application/merge-patch+json", patch)

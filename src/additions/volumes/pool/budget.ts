@@ -65,8 +65,8 @@ export function growableBytes(disk: ImageDisk): number {
 }
 
 /**
- * Returns how many bytes must be freed on the disk to reach the eviction threshold plus a fraction (`marginShare`) of
- * the safety margin.
+ * Returns how many bytes must be freed on the disk to reach the eviction threshold plus a fraction (`marginFraction`)
+ * of the safety margin.
  */
 function diskDeficitBytes(disk: ImageDisk, marginFraction: number): number {
   const { evictionBytes, marginBytes } = evictionLimitsOf(disk);
@@ -86,7 +86,7 @@ const minPoolFreeBytes = ({ space, headroomBytes }: BudgetInput) =>
   Math.max(headroomBytes / 4, Math.min(1.25 * headroomBytes, space.totalBytes / 8));
 
 /**
- * The gap between the reserve and the point at which the pool stops accepting copies. Without the gap, a copy that was
+ * The pool stops accepting copies this many bytes before it would start to delete copies. Otherwise a copy that was
  * just received could be deleted again at once.
  */
 const copyHysteresisBytes = ({ space }: BudgetInput, reserveBytes: number) =>

@@ -2,7 +2,9 @@
  * Frees space in a node's pool (its btrfs file system for replicated volumes) when the node's own volumes need it, by
  * deleting replication snapshots. It never deletes the last good copy of a volume.
  *
- * A volume's holder is the node that serves it. Its standby is the node that stores its copy.
+ * A volume's holder is the node that serves it. Its standby is the node that stores its copy. A "copy" is a snapshot
+ * that was taken for replication. A "record" is a volume's replication state, which is stored in an annotation of its
+ * PersistentVolume.
  */
 import type { Client } from "../../../client/client.ts";
 import type { Informer } from "../../../client/informer.ts";
@@ -33,7 +35,10 @@ interface Candidate {
 /** Snapshots younger than this are not deleted, because they may be about to be sent to the standby. */
 const minAgeMs = 30_000;
 
-/** Whether the volume is in a stable state: it is not changing nodes, and no conflict has been recorded. */
+/**
+ * Whether the volume is in a stable state: it is not changing nodes, and the nodes agree on which of them has the
+ * current data.
+ */
 const isStable = ({ state, requested }: ReplicaRecord) =>
   requested === undefined && ["Alone", "Copying", "Protected", "Behind"].includes(state);
 
@@ -76,6 +81,7 @@ async function candidateOf({ pool, nodeName }: CopyDeletionOptions, volume: stri
  */
 async function deleteHolderSnapshot({ pool, clock, log }: CopyDeletionOptions, candidate: Candidate, minBytes: number) {
   const { volume, record, copies, bytes } = candidate;
+  // Keep the snapshots while replication is working. `copiedAt` is set only after it has stalled.
   if (record.state === "Protected" && record.copiedAt === undefined) return false;
   // Delete the newest snapshot first, because the oldest one is the base for the next incremental transfer. Also, the
   // oldest snapshot's exclusive size can only be measured once no newer snapshot shares its blocks.

@@ -32,7 +32,8 @@ const scrubRetryMs = 3_600_000;
 const repeatWarningMs = 600_000;
 /**
  * How often to check whether a pool has appeared, on a node that has none. The interval can be long, because the wait
- * ends early when the cluster gets a replicated volume. Before that, only a restore can create a pool.
+ * ends early when the cluster gets a replicated volume. Without such a volume, a pool appears only in the rare case
+ * that a restore creates it.
  */
 const noPoolCheckMs = 600_000;
 

@@ -128,7 +128,8 @@ export interface Pool {
   /** Sets the volume's size limit. Writes beyond it fail with EDQUOT. Snapshots do not count towards it. */
   setLimit(volume: string, limitBytes: number): Promise<void>;
   /**
-   * Adjusts the quota so that partly overwritten extents do not count towards the size. Cheap if little has changed.
+   * Raises the quota by the space that btrfs wastes on partly overwritten extents, so that files can use all of
+   * `sizeBytes`. Cheap if little has changed.
    */
   adjustQuota(volume: string, sizeBytes: number): Promise<void>;
   /** Returns the volume's space usage, which may lag behind the latest writes by 30 s. */
@@ -206,8 +207,8 @@ export interface Pool {
   /** Writes the epoch marker. The pool must exist, but the volume needs no data or snapshots in it. */
   writeEpoch(volume: string, epoch: number): Promise<void>;
   /**
-   * Reads the record of which snapshots the data descends from (see replication/lineage.ts). Like the epoch marker, it
-   * is stored outside the data.
+   * Reads the list of snapshots that the data descends from (see replication/lineage.ts). Like the epoch marker, it is
+   * stored outside the data.
    */
   readLineage(volume: string): Promise<string | undefined>;
   writeLineage(volume: string, text: string): Promise<void>;

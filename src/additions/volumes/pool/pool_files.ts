@@ -15,6 +15,7 @@ export function poolFiles({ dataDir, poolPath }: PoolLocation) {
   return {
     root: poolPath ?? `${dataDir}/pool`,
     image: `${dataDir}/${poolImageName}`,
+    // The file that stores the pool's ID outside the pool, so that a missing or swapped pool is detected.
     expectedId: `${dataDir}/pool-id`,
   };
 }

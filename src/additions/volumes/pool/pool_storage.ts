@@ -43,7 +43,8 @@ export function poolStoragePlugin(options: PoolStorageOptions): StoragePlugin {
         name,
         `its data is missing from the pool of node ${nodeName}. Run "wherry volume promote" if a standby has a copy, or "wherry restore"`,
       );
-    // The epoch increases whenever the volume changes nodes. A higher epoch on disk means that the record is outdated.
+    // The epoch increases whenever the volume changes nodes. A higher epoch on disk means that `record` (the
+    // replication state in the volume's annotation) is outdated.
     const epoch = (await pool.readEpoch(name)) ?? 0;
     if (epoch > (record?.epoch ?? 0))
       throw new VolumeError(
@@ -60,9 +61,9 @@ export function poolStoragePlugin(options: PoolStorageOptions): StoragePlugin {
       if (persistent === undefined) throw new VolumeError(name, `${replicatedDriver} needs a PersistentVolumeClaim`);
       const isAlreadyInUse = await isLocalVolumeInUse(files, podsDir, name);
       const hadMarker = (await files.list(markersDir(podDirectory))).includes(name);
-      // Create the pod's in-use marker before reading the volume's replication state. Because of this order, code that
-      // changes the state and then finds no marker can be sure that every later pod sees the change. The local volume
-      // plugin removes the marker when the pod is torn down.
+      // Create the pod's in-use marker before reading the volume's replication state. A move to another node does the
+      // reverse: it changes the state and then looks for markers. So either the move sees this pod, or this pod sees
+      // the move. The local volume plugin removes the marker when the pod is torn down.
       signal.throwIfAborted();
       await files.makeDirectory(`${markersDir(podDirectory)}/${name}`, 0o700);
       try {

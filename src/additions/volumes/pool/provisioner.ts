@@ -1,6 +1,8 @@
 /**
  * The provisioner for the `replicated` storage class. It creates, expands and deletes the volumes whose holder (the
- * node that serves them) is this node.
+ * node that serves them) is this node. The "pool" is a node's btrfs file system for replicated volumes. A "record" is a
+ * volume's replication state, which is stored in an annotation of its PersistentVolume. The "epoch" is a counter that
+ * increases whenever the volume changes nodes.
  */
 
 import type { Client } from "../../../client/client.ts";

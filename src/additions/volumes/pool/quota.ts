@@ -6,6 +6,7 @@
 
 /** The maximum overhead that is exempt from the size limit, as a multiple of the volume's size. */
 const maxOverheadFactor = 2;
+/** The extra space for overwrites is capped at a tenth of the volume's size, or at this value if that is more. */
 const minAllowanceCapBytes = 32 * 2 ** 20;
 
 export interface QuotaInput {
@@ -17,8 +18,8 @@ export interface QuotaInput {
 }
 
 /**
- * Whether the quota must be larger than the volume's size. It need not be if the volume is at most half full, because a
- * second copy of all its files still fits.
+ * Whether the quota must be larger than the volume's size. A volume that is at most half full needs no extra space,
+ * because it stays within its size even if overwrites double the usage that btrfs counts.
  */
 export const needsLargerQuota = (sizeBytes: number, referencedBytes: number): boolean =>
   referencedBytes > sizeBytes / 2;

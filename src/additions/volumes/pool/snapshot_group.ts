@@ -20,7 +20,9 @@ export interface ClaimName {
 export interface SnapshotMember {
   readonly claimName: string;
   readonly volumeName: string;
+  /** The volume's replication state. */
   readonly record: ReplicaRecord;
+  /** Set while an operation such as a rollback keeps pods from using the volume. */
   readonly hold: VolumeHold | undefined;
 }
 

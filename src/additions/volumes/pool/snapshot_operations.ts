@@ -66,7 +66,10 @@ const RollbackRequest = SnapshotRequest.extend({
   keepAs: z.string().startsWith(keptPrefix).optional(),
 });
 
-/** Replaces a volume's data with a snapshot. The caller must have put a hold on the volume and stopped its pods. */
+/**
+ * Replaces a volume's data with a snapshot. The caller must have put a hold (an annotation that blocks new pods) on the
+ * volume and stopped its pods.
+ */
 export const rollbackOperation: Operation<z.infer<typeof RollbackRequest>, { keptAs: string }> = {
   name: "rollback",
   allowed: "admins",

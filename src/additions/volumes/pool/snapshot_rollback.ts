@@ -3,7 +3,7 @@
  *
  * Before any data is replaced, each volume gets a "hold": an annotation that keeps pods from using it. The holds stay
  * until either all volumes are rolled back or all have their previous data again. Each hold names the snapshot that
- * preserves the volume's previous data.
+ * preserves the volume's previous data. The "holder" is unrelated to holds: it is the node that serves the volumes.
  */
 import { describeError } from "../../../env/log.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";

@@ -2,6 +2,9 @@
  * The replication controller, which runs on the leader. It reconciles groups: sets of replicated volumes that the same
  * pods use. It applies the decisions of `planGroup` (which node stores the standby copy, and when to fail over) and
  * `planPod` (which pods to delete).
+ *
+ * A "record" is a volume's replication state, which is stored in an annotation of its PersistentVolume. Its `holder` is
+ * the node that serves the volume.
  */
 import type { Client } from "../../../client/client.ts";
 import { runController } from "../../../client/controller.ts";
@@ -33,7 +36,7 @@ export interface ReplicaControllerOptions extends Omit<ObserverOptions, "informe
 }
 
 /**
- * The resync interval. A resync is needed because no watch event reports a change in cluster membership, and because
+ * The resync interval. A resync is needed because no watch event reports a change of the Raft members, and because
  * unrelated pods can use up a standby node's capacity.
  */
 const resyncMs = 30_000;

@@ -11,6 +11,7 @@ export interface CopyRow {
   readonly node: string;
   /** "data" is the writable volume, "copy" is a standby node's replica, and "kept" is a snapshot of replaced data. */
   readonly kind: "data" | "copy" | "kept";
+  /** The volume's epoch on this node. The "epoch" is a counter that increases whenever the volume changes nodes. */
   readonly epoch?: number | undefined;
   readonly snapshot?: string | undefined;
   readonly ageMs?: number | undefined;

@@ -19,6 +19,8 @@ import type { NodeContext } from "./node_context.ts";
 export async function trashIfDeleted(context: NodeContext, name: string): Promise<boolean> {
   const { pool, client, nodeName } = context;
   if (!(await pool.volumes()).includes(name) || (await pool.hasData(name))) return true;
+  // The "epoch" is a counter that increases whenever the volume changes nodes. A trash entry with a lower epoch is
+  // older than this node's copy, and is ignored.
   const poolEpoch = (await pool.readEpoch(name)) ?? 0;
   const otherNodes = (await client.list(nodeKind)).items.filter(({ metadata }) => metadata.name !== nodeName);
   const listings = await Promise.all(
@@ -43,6 +45,7 @@ export async function recoverUndeletedVolume(
   volume: Observed<PersistentVolume> | undefined,
 ): Promise<void> {
   const { pool, trash, log } = context;
+  // An undeleted volume has an annotation with the keys that identify its data in the trash.
   const keys = volume && originOf(volume)?.keys;
   if (volume === undefined || keys === undefined) return;
   const { name } = volume.metadata;

@@ -82,7 +82,8 @@ export function whyPinned({ items }: Pick<Group, "items">, nodeName: string): st
 
 /**
  * Returns the volumes that are snapshotted and copied together with the given volume, sorted by name. Returns undefined
- * until all of them are ready, because copying only some would replace the standby's last consistent set of copies.
+ * until all of them have the same group and standby, and none is being promoted or in conflict, because copying only
+ * some would replace the standby's last consistent set of copies.
  */
 export function volumesCopiedWith(subject: Member, find: (name: string) => Volume | undefined): Member[] | undefined {
   const { group, holder, standby } = subject.record;

@@ -23,8 +23,8 @@ export type Lineage = z.infer<typeof Lineage>;
 
 type SnapshotPosition = Pick<Copy, "epoch" | "takenAtMs">;
 /**
- * The maximum number of spans to store. A copy from a dropped span has unknown ancestry, so it is never deleted
- * automatically.
+ * The maximum number of spans to store. Dropping older spans is safe: a snapshot that is in no span may have unique
+ * writes, so it is never deleted automatically.
  */
 const maxSpans = 64;
 

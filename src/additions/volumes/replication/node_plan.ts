@@ -22,7 +22,7 @@ export interface PoolState {
 
 export type NodeAction =
   | "nothing"
-  /** Record that the cluster store and this node's pool disagree. */
+  /** Set the state to Conflict, because the cluster store and this node's pool disagree. */
   | "conflict"
   /** Turn this node's copy into the volume's live data. */
   | "take over"
@@ -38,7 +38,8 @@ export type NodeAction =
  */
 export function describeDisagreement(record: ReplicaRecord, nodeName: string, pool: PoolState): string | undefined {
   const { epoch = 0, hasData } = pool;
-  // A user's promotion request has already resolved the conflicts up to `afterEpoch`.
+  // If a user has requested a promotion, they have chosen among all copies up to the epoch `afterEpoch`, so those
+  // copies are no longer a conflict.
   if (epoch <= (record.requested?.afterEpoch ?? 0)) return undefined;
   if (epoch < record.epoch || (epoch === record.epoch && (!hasData || record.holder === nodeName))) return undefined;
   const roleText = hasData ? "held the volume" : "has a copy";
@@ -47,8 +48,8 @@ export function describeDisagreement(record: ReplicaRecord, nodeName: string, po
 
 /**
  * Returns a conflict message if another node's copy is newer than the holder's data. This happens, for example, after
- * the holder's disk was restored from an older image. A copy with unknown ancestry is not a conflict, because it is
- * preserved when a new copy replaces it.
+ * the holder's disk was restored from an older image. An older copy is never a conflict: if it may have writes that the
+ * holder lacks, it is preserved as a snapshot.
  */
 export function describeNewerCopy(
   holder: {

@@ -2,8 +2,9 @@
  * The part of volume replication that runs on every node. It watches each volume's replica record (the replication
  * state in its annotation), executes what `planNode` decides, and handles replication requests from other nodes.
  *
- * A volume's "holder" is the node that serves it, and its "standby" is the node that stores its copy. DESIGN.md defines
- * the other terms.
+ * A volume's "holder" is the node that serves it, and its "standby" is the node that stores its copy. The "pool" is a
+ * node's btrfs file system for replicated volumes. A former holder's data is "stranded" if it contains nested btrfs
+ * subvolumes, because it then cannot be preserved as a snapshot.
  */
 import { runController, syncedOrAborted } from "../../../client/controller.ts";
 import type { Informer } from "../../../client/informer.ts";
@@ -292,7 +293,8 @@ export class NodeReplicas {
       return existingSender.step(members, signal);
     for (const { name } of members) this.#senders.delete(name);
     for (const { name, record } of members) {
-      // Treat an unreadable pool as empty, so that the sender still runs and marks the volume as Behind.
+      // Treat an unreadable pool as empty, so that the sender still runs and marks the volume as Behind (without a
+      // current copy).
       const state = await this.#poolState(name).catch((): PoolState => ({ hasData: false, copies: [] }));
       if (planNode(record, context.nodeName, state) === "conflict") return this.#changeRole(name, state);
       if (state.hasData) await ensureEpochMarker(context, name, record.epoch);

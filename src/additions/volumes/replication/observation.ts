@@ -2,6 +2,8 @@
  * The input and output types of the replication planner in plan.ts. The input describes a group of replicated volumes
  * (those that the same pods use) and the cluster's nodes. The holder is the node that serves a volume, and the standby
  * stores its copy.
+ *
+ * A "record" is a volume's replication state, which is stored in an annotation of its PersistentVolume.
  */
 import type { ReplicaRecord, ReplicationParameters } from "../../../kinds/storage/replicated.ts";
 import type { CopyStatus } from "./operations.ts";
@@ -12,17 +14,18 @@ export interface NodeState {
   readonly isServer: boolean;
   readonly isReady: boolean;
   readonly isCordoned: boolean;
-  /** How long the node's Ready condition has been Unknown, by the leader's monotonic clock. Undefined otherwise. */
+  /** How long this leader has seen the node's Ready condition as Unknown. Undefined if the condition is not Unknown. */
   readonly readyUnknownForMs: number | undefined;
   /**
-   * For a lost node, the time since it failed. Unlike `lostForMs`, this includes the time taken to detect the failure.
+   * The estimated time since the node failed, which includes the time until its Ready condition became Unknown.
+   * Meaningful only if `readyUnknownForMs` is set.
    */
   readonly sinceFailureMs: number;
   /** How long the node has been cordoned or not ready. */
   readonly unavailableForMs: number;
   /** Why the group's workloads cannot run on the node, if they cannot. Being cordoned or not ready does not count. */
   readonly unschedulableReason: string | undefined;
-  /** How long `unfitReason` has been set. */
+  /** How long `unschedulableReason` has been set. */
   readonly unschedulableForMs: number;
 }
 
@@ -49,7 +52,10 @@ export interface Observation {
   readonly nowMs: number;
   /** The cluster's nodes, with the best standby candidate first. */
   readonly nodes: readonly NodeState[];
-  /** Whether the cluster has at least three voting members, so that it keeps quorum if the holder fails. */
+  /**
+   * Whether the cluster keeps its quorum if one server fails: it has at least three voting members, or an external
+   * etcd.
+   */
   readonly toleratesServerFailure: boolean;
   /**
    * The results of the queries that earlier plans requested, by node and volume. "unreachable" if the node did not

@@ -42,12 +42,13 @@ type Volume = Observed<PersistentVolume>;
 
 /** The times at which this leader observed changes to one volume, by its monotonic clock. They are not persisted. */
 interface History {
+  /** Identifies one version of the volume's replication state (its `record`). */
   readonly version: string;
   readonly changedAtMs: number;
   readonly isArmed: boolean;
   /**
-   * When the holder enabled automatic failover ("armed" the volume), if this leader saw it happen. It proves that the
-   * holder was running then.
+   * When the holder enabled automatic failover ("armed" the volume), if this leader saw it happen. The holder was still
+   * running then, so this limits how long ago it can have failed.
    */
   readonly armedAtMs: number | undefined;
   /** For each node that cannot run the group's workloads, the time at which that started. */
@@ -142,6 +143,7 @@ export class Observer {
     return this.#options.informers.of(podKind).byIndex(claimIndex, claimKeyOf(volume) ?? "");
   }
 
+  /** Whether the node's Ready condition is Unknown, or the node was deleted. */
   isLost(nodeName: string): boolean {
     return (
       this.#readyUnknownSinceMs.has(nodeName) ||

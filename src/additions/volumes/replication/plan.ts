@@ -1,8 +1,15 @@
 /**
  * Decides the leader's next step for a group of replicated volumes (those that the same pods use), without any I/O. The
- * holder is the node that serves the group, and the standby stores its copy. The plan chooses standbys and starts
- * switchovers and failovers by changing each volume's replica record, the replication state in its annotation.
- * DESIGN.md describes the state machine. The holder's transitions are in sender.ts.
+ * holder is the node that serves the group, and the standby stores its copy. A plan changes each volume's "record", the
+ * replication state in its annotation. The states are:
+ * - Alone: there is no standby.
+ * - Copying, Protected, Behind: the standby's copy is being created, is current, or is too old.
+ * - Switching: a switchover (a planned move to the standby) is in progress.
+ * - Fencing: a failover is waiting until the holder has stopped writing.
+ * - Promoting: the new holder is making its copy writable.
+ * - Conflict: the nodes disagree about the data, and a user must choose a copy.
+ *
+ * DESIGN.md lists the transitions. Those that the holder makes are in sender.ts.
  */
 import type { ReplicaRecord } from "../../../kinds/storage/replicated.ts";
 import { whyCannotBeStandby } from "./copy_status.ts";
@@ -88,8 +95,8 @@ function planGroupUpdate({ members, holderVolumes }: HolderObservation, isStable
 }
 
 /**
- * Returns the node to which all volumes of a split group should move. Returns undefined after a promotion that may have
- * lost data, because then only a user may decide to use the volumes together.
+ * Returns the node to which a group should move if its volumes are on different nodes. Returns undefined after a
+ * promotion that may have lost data, because then only a user may decide to use the volumes together.
  */
 function consolidationNodeOf(observed: Observation): string | undefined {
   const { members } = observed;
@@ -239,6 +246,7 @@ export function planPod(record: ReplicaRecord, pod: VolumePod, isNodeLost: boole
   // scheduler, so its controller would keep re-creating it there.
   if (promotion === undefined || state === "Conflict" || pod.createdAtMs > Date.parse(promotion.at)) return undefined;
   if (pod.nodeName !== holder) return isNodeLost ? "force" : gracefulAction;
+  // A "chosen" promotion uses data that the user selected, which may replace the data that this pod is using.
   const replacesData = state === "Promoting" && promotion.kind === "chosen" && promotion.snapshot !== undefined;
   return replacesData ? gracefulAction : undefined;
 }

@@ -3,7 +3,9 @@
  *
  * Volumes that the same pods use fail over together, as a group. The holder is the node that serves them, and the
  * standby stores their copy. A promotion makes another node the holder. Before a promotion, the old holder is fenced:
- * the planner waits until it must have stopped writing.
+ * the planner waits until it must have stopped writing. A "record" is a volume's replication state, which is stored in
+ * an annotation of its PersistentVolume. Its state is Protected while the standby's copy is current, and Behind if the
+ * copy is too old.
  */
 import { formatTime } from "../../../kinds/meta/timestamp.ts";
 import { fencingMs, type ReplicaRecord } from "../../../kinds/storage/replicated.ts";
@@ -45,6 +47,9 @@ function whyCannotFailOver(observation: HolderObservation): string | undefined {
   return standby?.unschedulableReason;
 }
 
+/**
+ * Stores the result of `whyCannotFailOver` in each record's `failoverBlocked`. Returns undefined if nothing changes.
+ */
 export function planFailoverBlockedUpdate(observation: HolderObservation): Plan | undefined {
   const blockedReason = whyCannotFailOver(observation);
   return planRecordUpdate(observation.holderVolumes, (_, { parameters }) => ({
@@ -52,6 +57,7 @@ export function planFailoverBlockedUpdate(observation: HolderObservation): Plan 
   }));
 }
 
+/** Plans the next step for a group whose holder is unreachable or was deleted. */
 export function planLostHolder(observation: HolderObservation): Plan {
   const { holderVolumes, holder } = observation;
   const node = nodeOf(observation, holder);
@@ -91,8 +97,8 @@ export function planLostHolder(observation: HolderObservation): Plan {
 }
 
 /**
- * Records the time of the standby's copy. Regular copying does not write to the cluster store, so the time is recorded
- * only once the holder is lost.
+ * Sets `copiedAt`, the time of the standby's copy. Working replication leaves that field unset to avoid writes to the
+ * cluster store, so it must be filled in once the holder is lost.
  */
 function planCopyTimeUpdate(observation: HolderObservation, sinceFailureMs: number): Plan | undefined {
   const { holderVolumes, nowMs } = observation;
@@ -122,7 +128,8 @@ function planFailover(
   if (statuses === undefined) return { action: "query", node: standby };
   if (statuses === "unreachable") return { action: "wait", forMs: retryMs };
   const epochAt = (index: number) => holderVolumes[index]?.record.epoch ?? 0;
-  // If the standby's pool contradicts the record, wait, because the standby records the conflict itself.
+  // The standby contradicts the record if it has writable data or a higher epoch (the counter of holder changes). Wait
+  // in that case, because the standby sets the state to Conflict itself.
   if (statuses.some(({ hasData, epoch = 0 }, index) => hasData || epoch > epochAt(index)))
     return { action: "wait", forMs: retryMs };
   const markBehind = (reason: string, copiedAt?: string) =>
@@ -134,8 +141,8 @@ function planFailover(
   if (round === undefined)
     return markBehind(`node ${standby} has no copies of ${titlesOf(holderVolumes)} from one instant`);
 
-  // If nothing was written since the copy, no data is lost, even if the copy's reported age is high after a restart of
-  // the standby.
+  // `idleCopy` names a snapshot after which the holder wrote nothing. A failover to that snapshot loses no data,
+  // however old the snapshot is.
   const isIdle = holderVolumes.every(({ record }, index) => record.idleCopy === round.snapshots[index]);
   const lossMs = isIdle ? 0 : round.ageMs - sinceFailureMs;
   const maxLossMs = Math.min(...holderVolumes.map(({ parameters }) => parameters.maxLossMs));
@@ -201,6 +208,8 @@ export function planRequestedPromotion(
   return {
     action: "write",
     changes: promotionRecords(movingVolumes, node, {
+      // A user requests both kinds. "manual" promotes the standby's newest copy. "chosen" means that the user selected
+      // another node or a specific snapshot, or resolved a conflict.
       kind: isPlainStandbyPromotion ? "manual" : "chosen",
       nowMs,
       snapshots,

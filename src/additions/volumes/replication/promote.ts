@@ -2,6 +2,8 @@
  * Implements `wherry volume promote`, which makes another node the holder of a replicated volume (the node that serves
  * it), possibly losing recent writes. `preparePromotion` gathers the information for the user's decision, and `promote`
  * then makes the request.
+ *
+ * A "record" is a volume's replication state, which is stored in an annotation of its PersistentVolume.
  */
 import { nodeKind } from "../../../kinds/core/node.ts";
 import type { PersistentVolume } from "../../../kinds/core/persistent_volume.ts";
@@ -146,8 +148,8 @@ export async function alreadyPromotedTo(
  */
 export async function promote(reader: RecordReader, promotion: Promotion, options: WaitOptions = {}): Promise<void> {
   const { node, members, mixingRisk, highestEpoch: afterEpoch } = promotion;
-  // The first request promotes all volumes of the group. The later requests matter only if the leader runs an older
-  // Wherry release.
+  // The first request promotes all volumes of the group. The other volumes get a request too, because a leader that
+  // runs an older Wherry release promotes only one volume per request.
   for (const [index, { name, source, record: before }] of members.entries()) {
     const snapshot = source.kind === "kept" ? source.snapshot : undefined;
     const request = {

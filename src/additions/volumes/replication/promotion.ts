@@ -34,6 +34,7 @@ export function promotionRecords(
   if (first === undefined) return [];
   const { record } = first;
   const isLossless = kind === "switchover";
+  // The first record lists the group's other volumes as its `followers`. The term is unrelated to Raft.
   const followers = otherMembers.map(({ name }, index) => ({ volume: name, snapshot: snapshots[index + 1] }));
   const next: ReplicaRecord = {
     version: 1,
@@ -69,6 +70,10 @@ export function remainingPromotionRecords(committed: ReplicaRecord, members: rea
   });
 }
 
+/**
+ * The data that a promoted volume starts from: a replication snapshot ("copy"), the node's writable volume ("data"), or
+ * a snapshot of data that was replaced earlier ("kept").
+ */
 export type Source =
   | { readonly kind: "copy"; readonly snapshot: string; readonly ageMs: number }
   | { readonly kind: "data"; readonly epoch: number | undefined }

@@ -13,7 +13,7 @@ export interface PruneOptions {
 }
 
 /**
- * Deletes a volume's old copies. If `whyKeep` finds a reason to keep a copy, it is renamed to a "kept-" snapshot
+ * Deletes a volume's old copies. A copy that may have writes that the newer data lacks is renamed to a "kept-" snapshot
  * instead, which only a user can delete.
  */
 export async function pruneCopies(
@@ -26,8 +26,8 @@ export async function pruneCopies(
     const reason = whyKeep({
       target: { timeMs: copy.takenAtMs, isGood: true },
       remainingCopies: [],
-      // Epoch 0 marks the snapshot that a node takes of its own data after handing the volume over. It is always
-      // redundant, because it duplicates the snapshot that the new node received.
+      // After a planned move, the old node turns its data into a copy with the special `epoch` 0. That copy can always
+      // be deleted, because the new node received the same data.
       replacement: { timeMs: replacedAtMs, isGood: true, isDerivedFromTarget: copy.epoch === 0 || descendsFrom(copy) },
     });
     if (reason === undefined) {

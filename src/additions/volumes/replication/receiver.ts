@@ -1,6 +1,9 @@
 /**
  * Runs on a replicated volume's standby, the node that stores its copy. It receives snapshots from the holder (the node
  * that serves the volume), and tracks how old each one is.
+ *
+ * A "copy" is a snapshot that was taken for replication. The "epoch" is a counter that increases whenever the volume
+ * changes nodes.
  */
 import { StatusError } from "../../../kinds/meta/status_error.ts";
 import type { ReplicaRecord } from "../../../kinds/storage/replicated.ts";
@@ -39,9 +42,9 @@ export class Receiver {
   }
 
   /**
-   * Receives the requested snapshot, and deletes older copies. The caller must have checked the volume's replica
-   * record, and must run nothing else on this volume meanwhile. During a failover (`isFencing`) no copy is deleted,
-   * because the leader may be choosing which copy to promote.
+   * Receives the requested snapshot, and deletes older copies. The caller must have checked the request with
+   * `isAddressedTo`, and must run nothing else on this volume meanwhile. During a failover (`isFencing`) no copy is
+   * deleted, because the leader may be choosing which copy to promote.
    */
   async sync(request: SyncRequest, isFencing: boolean, signal: AbortSignal): Promise<void> {
     const { pool, clock, nodeName } = this.#context;

@@ -1,8 +1,10 @@
 /**
  * Updates a node's local data when its role for a replicated volume changes. The holder is the node that serves the
- * volume, and the standby stores a copy of it.
- * Each change of holder starts a new epoch. A node records its latest epoch in a marker file. Every function here is
- * safe to repeat after a power cut.
+ * volume, and the standby stores a copy of it. Each change of holder starts a new epoch. A node records its latest
+ * epoch in a marker file. Every function here is safe to repeat after a power cut.
+ *
+ * A "record" is a volume's replication state, which is stored in an annotation of its PersistentVolume. A "copy" is a
+ * snapshot that was taken for replication. A "kept-" snapshot preserves replaced data until a user deletes it.
  */
 import { describeError } from "../../../env/log.ts";
 import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
@@ -30,8 +32,8 @@ async function keptSnapshotName({ pool, clock }: NodeContext, { name, record }: 
   const sharedName = record.promotion && keptName(epoch, Date.parse(record.promotion.at));
   const isFree =
     sharedName !== undefined && !(await pool.snapshots(name)).some((snapshot) => snapshot.name === sharedName);
-  // If an interrupted attempt already used the shared name, generate one from the time. Add a second, because that
-  // attempt may have run within the current second.
+  // If an interrupted attempt already used the shared name, generate one from the time. Names have a resolution of one
+  // second, so add a second to get a different name.
   return isFree ? sharedName : keptName(epoch, clock.now() + 1000);
 }
 
@@ -81,7 +83,8 @@ async function installData(context: NodeContext, member: Member): Promise<boolea
   const { name, volume, record } = member;
   const { kind, snapshot } = record.promotion ?? {};
   const hasData = await pool.hasData(name);
-  // Keep existing data: it is an earlier attempt's clone, or the data that the user chose.
+  // Keep existing data, unless the user selected a "kept-" snapshot to replace it (a "chosen" promotion). The data was
+  // either created by an interrupted call of this function, or is itself what the user selected.
   if (hasData && !(kind === "chosen" && snapshot?.startsWith(snapshotPrefixes.kept))) return true;
   if (hasData && (await context.isInUse(name))) return false;
   const copies = await copiesOf(pool, name);
@@ -144,6 +147,7 @@ export async function stepDown(context: NodeContext, member: Member): Promise<bo
     const commonSnapshot = (source ?? copies.at(-2) ?? copies.at(-1))?.name;
     await pruneAncestorCopies(context, name, commonSnapshot);
     if (kind === "switchover" && from === nodeName && source && !(await pool.hasChangedSince(name, source.name))) {
+      // The new holder has all of this data. Epoch 0 in the snapshot's name marks it as safe to delete.
       await pool.convertDataToSnapshot(name, copyName(0, clock.now()));
       await pruneAncestorCopies(context, name, commonSnapshot);
     } else {

@@ -1,6 +1,7 @@
 /**
- * Runs one round of replication on the holder, the node that serves a group of volumes. A round snapshots all of the
- * volumes at one instant, and has the standby node store each snapshot.
+ * Copies a group of volumes from the holder (the node that serves them) to the standby node. A "copy" is a snapshot
+ * that was taken for replication. A "round" is a set of copies, one for each volume, that were taken at the same
+ * instant.
  */
 import { StatusError } from "../../../kinds/meta/status_error.ts";
 import { readGroupStatus } from "./copy_status.ts";
@@ -65,8 +66,8 @@ export class RoundCopier {
   }
 
   /**
-   * Runs one round. Resolves once the standby has every write that was made before this call. `isBlockedByRestore`
-   * reports whether a restore or rollback of the volumes is in progress.
+   * Takes a round and sends it to the standby. Resolves once the standby has every write that was made before this
+   * call. `isBlockedByRestore` reports whether a restore or rollback of the volumes is in progress.
    */
   async run(isBlockedByRestore: () => boolean, signal: AbortSignal): Promise<ConfirmedRound> {
     const { clock } = this.#context;

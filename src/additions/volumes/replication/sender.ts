@@ -1,10 +1,10 @@
 /**
- * Copies a group of replicated volumes from the holder (the node that serves them) to the standby node. Each copy of
- * the group's snapshots is a "round".
+ * Copies a group of replicated volumes from the holder (the node that serves them) to the standby node. A "round" is a
+ * set of snapshots, one for each volume, that were taken at the same instant.
  *
- * The sender also maintains the state in each volume's replica record: Protected while the last round is younger than
- * the StorageClass's `maxLoss`, and otherwise Behind. During a switchover (a planned move), it hands the group over to
- * the standby. A sender exists until the holder or the standby changes.
+ * The sender also maintains the state in each volume's "record" (an annotation of the PersistentVolume): Protected
+ * while the last round is younger than the StorageClass's `maxLoss`, and otherwise Behind. During a switchover (a
+ * planned move), it hands the group over to the standby. A sender exists until the holder or the standby changes.
  */
 import { describeError } from "../../../env/log.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
@@ -52,10 +52,12 @@ export class Sender {
   readonly #startedAtMs: number;
   #nextRoundAtMs = 0;
   #failedRounds = 0;
+  /** How many of the `#failedRounds` failed because the standby rejected the data or had no space. */
   #failedTransfers = 0;
   #isStandbyFull = false;
   #lastError = tooSlowReason;
   #reasonWrittenAtMs = Number.NEGATIVE_INFINITY;
+  /** True once this sender has written the state Behind, even if the cached records do not show it yet. */
   #isBehindCommitted = false;
 
   /**
@@ -86,12 +88,12 @@ export class Sender {
     return isProtected(record) && !this.#isBehindCommitted && this.#msUntilBehind() + commitMarginMs <= 0;
   }
 
-  /** Makes the next call to `step` start a round immediately. */
+  /** Makes the next call to `step` send a round immediately. */
   startRoundSoon(): void {
     this.#nextRoundAtMs = 0;
   }
 
-  /** Starts a round or updates the records if either is due. Returns the delay until the next call. */
+  /** Sends a round or updates the records if either is due. Returns the delay until the next call. */
   async step(members: readonly Member[], signal: AbortSignal): Promise<number> {
     const { clock } = this.#context;
     const isSwitching = members.every(({ record }) => record.state === "Switching");
@@ -109,7 +111,7 @@ export class Sender {
 
   /**
    * Returns the time until the volumes must be marked Behind. After a restart the copy's age is unknown, so the first
-   * round must complete within one copy interval.
+   * round must reach the standby within one copy interval.
    */
   #msUntilBehind(): number {
     const { confirmedRound } = this.#copier;
@@ -249,7 +251,7 @@ export class Sender {
     for (const change of remainingChanges) await write(change, ({ epoch }) => epoch < committingRecord.record.epoch);
   }
 
-  /** Records the time of the last successful copy, for status reports. The volumes stay Protected. */
+  /** Stores the time of the last successful copy in `copiedAt`, for status reports. The volumes stay Protected. */
   async #markStalled(): Promise<void> {
     const copiedAt = this.#confirmedAt();
     if (copiedAt === undefined) return;

@@ -14,8 +14,9 @@ export interface Copy extends Snapshot {
 }
 
 /**
- * Returns the name of a replication snapshot. In a round, the time gets a leading zero. This distinguishes a round from
- * separate snapshots that were taken in the same millisecond. Older Wherry releases ignore the zero.
+ * Returns the name of a replication snapshot. If the snapshot is part of a round, its time gets a leading zero. Without
+ * that mark, unrelated snapshots from the same millisecond would look like a round. Older Wherry releases ignore the
+ * zero.
  */
 export const copyName = (epoch: number, takenAtMs: number, isPartOfRound = false) =>
   `${snapshotPrefixes.replication}${epoch}-${isPartOfRound ? "0" : ""}${Math.floor(takenAtMs)}`;

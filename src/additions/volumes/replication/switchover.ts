@@ -2,6 +2,8 @@
  * Requests a switchover and waits for it. A switchover moves a group of replicated volumes (those that the same pods
  * use) to another server without losing data. The leader and the two nodes do the actual work. The "holder" is the node
  * that serves the volumes, and the "standby" stores their copy. The "epoch" increases when the holder changes.
+ *
+ * A "record" is a volume's replication state, which is stored in an annotation of its PersistentVolume.
  */
 import type { Client } from "../../../client/client.ts";
 import { keyOf } from "../../../client/object.ts";

@@ -15,7 +15,7 @@ import { newestRound } from "./rounds.ts";
 const pollMs = 250;
 
 /**
- * Waits until the standby has a round that began after this call. Returns undefined on success or if there is no
+ * Waits until the standby has a round that was taken after this call. Returns undefined on success or if there is no
  * standby. Otherwise returns the reason for the failure.
  *
  * The caller must first release its holds (the annotations that block a volume during a restore or rollback), because a
@@ -33,8 +33,8 @@ export async function waitForRound(
     const record = replicaRecordOf(await client.get(persistentVolumeKind, { name: volume }));
     if (record?.standby === undefined) return undefined;
     const { holder, standby, state, reason } = record;
-    // Ask for a round now. Ignore a failure (an older Wherry release lacks this RPC), and wait for the next regular
-    // round.
+    // Ask the holder (the node that serves the volumes) to send a round now. A failure, for example on an older Wherry
+    // release, is harmless, because the holder also sends rounds periodically.
     if (attempt === 0) await caller.call(holder, startRound, { volume }).catch(() => undefined);
     const elapsedMs = clock.monotonicMs() - startedMs;
     let problem = reason ?? `the volume is ${state}, and the copy is still in progress`;

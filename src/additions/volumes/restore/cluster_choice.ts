@@ -26,6 +26,9 @@ const isNodeLocalVolume = ({ volume }: Item) =>
   volume !== undefined &&
   (isReplicated(volume) || volume.spec.local !== undefined) &&
   volume.spec.volumeMode !== "Block";
+/**
+ * Whether backups are meant to include the path. "invalid" means that they are, but that its settings have an error.
+ */
 const isBackedUpPath = (item: Item) =>
   isPath(item) && (item.coverage.action === "save" || item.coverage.action === "invalid");
 
@@ -89,8 +92,8 @@ export function describeSourceBackups({ volumes, paths }: Pick<ClusterPlan, "vol
 
 /**
  * Returns the host paths that cannot be restored because of a collision: two nodes in the backup have the same path,
- * and both nodes are restored onto one node. The node that keeps its name wins the collision. If neither does, the
- * first node wins.
+ * and both nodes are restored onto one node. Only one node's data is restored to that path: that of the node that keeps
+ * its name, or else that of the first node.
  */
 export function collidingPaths(paths: readonly PendingPath[], successorOf: (node: string) => string): PendingPath[] {
   return [...Map.groupBy(paths, ({ oldNode, path }) => `${successorOf(oldNode)}:${path}`).values()].flatMap(

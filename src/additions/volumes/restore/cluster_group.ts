@@ -2,6 +2,8 @@
  * Restores the data of one group after a cluster's store was restored from a backup. A "group" is the volumes and host
  * paths that the same pods use, and each of them is a "member". Every member has a "hold" (a marker that keeps pods
  * from using it) until its data is in place. See "A cluster" in DESIGN.md.
+ *
+ * A node's "successor" is the node that takes its place after the restore, which may be the same node.
  */
 import type { Log } from "../../../env/log.ts";
 import { nodeKind } from "../../../kinds/core/node.ts";
@@ -170,7 +172,8 @@ export async function restorePendingGroup(context: GroupContext, group: PendingG
 
   const kept = members.filter(keepsExistingData);
   const toRestore = members.filter((member) => !keepsExistingData(member) && member.pending.snapshot !== undefined);
-  // Run this check even if the host appears to be new: an uninstalled host looks new, but still has its volume data.
+  // Run this check even if the host appears to be new, because uninstalling Wherry removes the host's identity but
+  // keeps its volume data.
   await checkNewerData(context, members, nodeName);
   for (const member of kept) await member.adopt();
   rejectIfMixed(kept, toRestore, nodeName);
@@ -249,8 +252,8 @@ async function checkNewerData(context: GroupContext, members: readonly Member[],
   const restoredVolumes = members.flatMap(({ volume }) => volume ?? []);
   for (const { pending, hasData, volume } of members) {
     if (volume === undefined || context.hasCommitStarted(keyOf(pending))) continue;
-    // The user cannot choose the data by renaming a directory if the volume is replicated, or belongs to a Dockerfile's
-    // VOLUME path.
+    // Wherry or Docker manages the directory of a replicated volume or of a Dockerfile's VOLUME path. The user cannot
+    // rename such a directory, and so needs different advice.
     const hasManagedDirectory = isReplicated(volume) || imageVolumeOf(volume) !== undefined;
     const found = await findNewerData(context, volume, restoredVolumes);
     if (found.length === 0) continue;
@@ -270,8 +273,8 @@ async function checkNewerData(context: GroupContext, members: readonly Member[],
 }
 
 /**
- * If the trash has later data of the member, stops that data from expiring and logs a warning. This does not block the
- * restore, because the user chose to delete, replace or move that data.
+ * If the trash has data of the member that is newer than the backup, stops that data from expiring and logs a warning.
+ * This does not block the restore, because the user chose to delete, replace or move that data.
  */
 async function protectTrashedData(context: GroupContext, pending: Member["pending"]): Promise<void> {
   const { caller, log, signal } = context;
@@ -523,7 +526,8 @@ async function volumeMember(context: GroupContext, pending: PendingVolume, curre
   const member: Member = {
     pending,
     volume,
-    // An older Wherry release set `pool` in the hold before it wrote the data, so that data may be incomplete.
+    // An older Wherry release stored the node's name in `hold.data.pool` before it began to restore there. Data on that
+    // node may therefore be incomplete, and does not count.
     hasData: isEmptyOriginal || (contains !== "nothing" && hold?.data?.pool !== nodeName),
     async adopt() {
       const request = { operation: restoreOperation, reason: "its directory is being adopted", finish: "wherry up" };

@@ -20,6 +20,7 @@ const Manifests = z.array(z.record(z.string(), z.unknown()));
  * field that is set.
  */
 const PendingItem = z.object({
+  /** The node that had the item when the backup was taken. */
   oldNode: z.string(),
   /** The ID of the item's group: the volumes and paths that the same pods use. */
   group: z.string().optional(),
@@ -42,7 +43,8 @@ const PendingVolume = PendingItem.extend({ volume: TrashEntry.shape.volume });
 export type PendingVolume = z.infer<typeof PendingVolume>;
 
 /**
- * A bind mount or host path that remains to be restored. `id` and `title` come from the inventory of backed-up data.
+ * A bind mount or host path that remains to be restored. `id` identifies it across backups, and `title` is its display
+ * name.
  */
 const PendingPath = PendingItem.extend({
   id: z.string(),
@@ -55,6 +57,7 @@ const PendingPath = PendingItem.extend({
 });
 export type PendingPath = z.infer<typeof PendingPath>;
 
+/** A node of the backup that is expected to rejoin, with its labels and its pods that have no controller. */
 const ExpectedNode = z.object({
   labels: StringMap,
   pods: Manifests,
@@ -101,6 +104,7 @@ export const ClusterPlan = z.object({
       repins: z.array(Repin).default([]),
       /** The IDs of the paths that are not restored, because two old nodes with the same path map to one new node. */
       collisions: z.array(z.string()).default([]),
+      /** True once these changes have been written to the cluster. */
       isApplied: z.boolean(),
     })
     .optional(),
@@ -108,6 +112,7 @@ export const ClusterPlan = z.object({
 export type ClusterPlan = z.infer<typeof ClusterPlan>;
 export type Takeover = NonNullable<ClusterPlan["takeover"]>;
 
+/** Returns the node that takes the place of `oldNode`, which may be that node itself. */
 export const successorOf = ({ nodeMap, nodeName }: Pick<Takeover, "nodeMap" | "nodeName">, oldNode: string): string =>
   mappedNode(nodeMap, oldNode) ?? nodeName;
 

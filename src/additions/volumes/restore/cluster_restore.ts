@@ -1,6 +1,7 @@
 /**
  * Restores the images and volume data of a cluster whose store was restored from a backup. It runs in the server while
- * the cluster is already running, and follows the plan file described in cluster_plan.ts. See DESIGN.md.
+ * the cluster is already running, and follows the plan file described in cluster_plan.ts. The plan's `takeover` says
+ * which of the backup's nodes this server replaces, and which are `expected` to rejoin.
  */
 import { sleep } from "../../../env/clock.ts";
 import { describeError, type Log } from "../../../env/log.ts";
@@ -72,7 +73,8 @@ export async function completeClusterRestore(
       const name = await resolveReadyNode(context, wanted);
       const { [wanted]: deletedNode, ...expected } = plan.takeover?.expected ?? {};
       if (name === wanted || deletedNode === undefined) return name;
-      // Put holds on the host paths first. Once the deleted node is replaced, its workloads can start on this node.
+      // Block pods from the deleted node's host paths first (`takeOverPathsOf`). Otherwise its workloads could start on
+      // this node before their data is restored.
       await replaceDeletedNode(context, takeover, wanted, await takeOverPathsOf(context, groupsIn(plan), wanted));
       plan = { ...plan, takeover: { ...takeover, ...plan.takeover, expected } };
       await save(plan);
@@ -174,7 +176,8 @@ function stepsOf(context: Context): Step[] {
       reportProblem: (problem) => recordProblemInHolds(context, group, problem),
     }),
   );
-  // Add a step that waits for each expected node, so that the plan still exists if the node is deleted later.
+  // Add a step that waits for each node that is expected to rejoin. The plan file is removed after the last step, but
+  // it is needed to move the node's labels and pods here if the user deletes that node.
   const nodeSteps = Object.entries(takeover.expected)
     .filter(([, { labels, pods, isNamed }]) => isNamed || pods.length > 0 || Object.keys(labels).length > 0)
     .map(

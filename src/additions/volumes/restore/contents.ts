@@ -67,6 +67,7 @@ export interface SavedImage {
 
 export interface ContentsSource {
   readonly path: string;
+  /** The archive. Its `manifest` is the archive's own metadata, and is not one of the `manifests` of saved data. */
   readonly backup: { readonly manifest: { readonly created: string } };
   readonly manifests?: Manifests | undefined;
   readonly lacksKeyFile?: boolean | undefined;
@@ -225,6 +226,7 @@ export class BackupContents {
       const members = this.#entriesOf(backup)?.filter(({ group }) => group === entry.group) ?? [];
       if (members.length > 1) return { backup, members };
       const { consistency } = entry.snapshot ?? {};
+      // These two values show that a pod was using the volume, so the volume was last used alone.
       if (consistency === "frozen" || consistency === "inconsistent") return undefined;
     }
     return undefined;
@@ -342,8 +344,8 @@ function hasSameId({ id, kind }: Item, { snapshot: { label } }: SavedSnapshot): 
 }
 
 /**
- * Returns a predicate that tests whether any `image` field or kept release in the objects refers to a given image. The
- * objects are read on the first call.
+ * Returns a predicate that tests whether the objects refer to a given image, in an `image` field or in an application's
+ * release history. The objects are read on the first call.
  */
 export function imageFilter(objects: () => unknown): (image: string) => boolean {
   let names: Set<string> | undefined;

@@ -1,6 +1,9 @@
 /**
  * Chooses the node that a restore writes to, for a new volume or for one whose node has left the cluster. The volumes
  * and host paths that the same pods use form a group, and are called its members.
+ *
+ * `saved` is an item as it is in the backup, and `live` is the same item in the running cluster. A member's `data` is
+ * the snapshot to restore.
  */
 
 import { nodeKind } from "../../../kinds/core/node.ts";

@@ -92,12 +92,12 @@ export function labelOf({ saved, live, claimName }: Member): string {
 }
 
 /**
- * Chooses the slot for a restored `ImageVolume`, which is the anonymous volume behind a VOLUME path of a Compose
- * service's image. A "slot" identifies the anonymous volumes of one replica. Returns undefined if the service has no
- * anonymous volumes.
+ * Chooses the slot for a restored image volume. An "image volume" is the Docker volume behind a VOLUME path of a
+ * Compose service's image. A "slot" is a sortable ID that the image volumes of one replica share. Returns undefined if
+ * the service has no image volumes now.
  *
- * The slot from the backup is not reused, because it may be older than the current slots. A service prefers its oldest
- * slot, so it would switch to that slot at its next restart.
+ * A starting pod takes the service's oldest slot. The slot from the backup is therefore not reused: it may be older
+ * than the current slots, and a running replica would then switch to it at its next restart.
  */
 export function slotFor(saved: Item, { namespace, items }: LiveState): string | undefined {
   const replicaOf = (id: string) => id.split("/").slice(0, 4).join("/");

@@ -29,8 +29,8 @@ type Context = VolumeCluster & { readonly signal: AbortSignal };
 /**
  * Searches the ready nodes for data that no PersistentVolume owns and that may be a newer version of this volume.
  * Returns each match as "PATH on NODE". Directories are matched by name. Every unowned replicated volume matches,
- * because a node does not record its PVC. `restoredVolumes` are the volumes that are being restored with this one;
- * their new paths count as owned.
+ * because nodes do not store which PVC such a volume belonged to. `restoredVolumes` are the volumes that are being
+ * restored with this one; their new paths count as owned.
  */
 export async function findNewerData(
   context: Context,
@@ -109,9 +109,9 @@ function identityOf(volume: Volume): string {
 /**
  * If the volumes' directories are all missing on `targetNode`, finds the node that has their data.
  *
- * If the original host still exists but lacks the directories, they were probably moved. A node that is not ready may
- * have them, so this function then throws until all other nodes are ready. After an uninstall, the only evidence that
- * the original host still exists is a "moved" entry in the trash.
+ * A node that is not ready cannot be searched. If the volumes were probably moved, this function throws until such
+ * nodes are ready, so that the caller retries. They were probably moved if `targetNode` is still their original host,
+ * or if the trash has a "moved" entry for them.
  */
 export async function findMovedData(
   context: Context & { readonly takeover: Takeover; resolveReadyNode(wanted: string): Promise<string> },

@@ -1,6 +1,9 @@
 /**
  * Handles the volumes of a namespace that is being restored from a backup. It reserves the volumes that still exist for
  * their restored claims, and reports the claims whose volumes are gone.
+ *
+ * restored_claims.ts makes a plan for each claim. The action "hold" leaves the claim without a volume until the user
+ * decides.
  */
 
 import type { Client } from "../../../client/client.ts";
@@ -147,7 +150,8 @@ export class VolumeRestore {
     const metadata = isRecord(restorable.metadata) ? restorable.metadata : {};
     const annotations = {
       ...(isRecord(metadata.annotations) ? metadata.annotations : {}),
-      // Preserve whether the controller or the PVC's author chose the volume, because a later restore depends on that.
+      // Preserve whether the controller or the PVC's author chose the volume, because a later restore may provision a
+      // new volume only if the controller chose this one.
       ...(volumeName && (!original.spec.volumeName || original.metadata.annotations?.[boundByController])
         ? { [boundByController]: "yes" }
         : {}),

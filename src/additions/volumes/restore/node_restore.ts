@@ -128,7 +128,8 @@ export class NodeRestore {
       this.#stages.delete(volume);
       const { directory } = stage.target;
       try {
-        // A cluster restore can re-create a PVC that was deleted after the backup, so mark its trash entry as restored.
+        // A cluster restore can re-create a deleted PVC with its old UID. Mark that PVC's trash entry as replaced by a
+        // restore, so that it does not expire and is not mistaken for the PVC's current data.
         const claimUid = request.volume.spec.claimRef?.uid;
         if (claimUid) await trash.markRestored(claimUid);
         const hadInterruptedSwap = directory !== undefined && (await this.#finishSwap(volume, directory));
@@ -182,8 +183,8 @@ export class NodeRestore {
       // move the data out of its staging directory first.
       const source = stage.excludes.length === 0 ? stage.root : incomingDirectory(stage.target.volume, directory);
       if (source !== stage.root) await files.rename(stage.root, source);
-      // After an interrupted swap, the workload's original data is already in the trash, so do not record this
-      // directory as the volume's data.
+      // If an earlier commit was interrupted, the workload's original data is already in the trash, and this directory
+      // has only restored data. Trash it without a claim, so that `wherry undelete` finds the original.
       const trashIdentity = hadInterruptedSwap ? { volume: pathTrashVolume } : { volume, group };
       const trashPath = isEmpty
         ? undefined

@@ -139,6 +139,9 @@ const CommitRequest = z.object({
   /** The PersistentVolume to record in the trash entry of the replaced data. */
   volume: TrashEntry.shape.volume,
   backupTimeMs: z.number().optional(),
+  /**
+   * An ID shared by all volumes that are restored together, so that their replaced data can be brought back together.
+   */
   runId: z
     .string()
     .regex(/^\d{14}-[0-9a-f]+$/)

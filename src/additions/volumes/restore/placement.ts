@@ -1,6 +1,8 @@
 /**
  * Finds the node that has a volume's data, and builds the PersistentVolume for data that is restored on another node or
  * under another name. These functions do no I/O.
+ *
+ * An "image volume" is the Docker volume behind a VOLUME path of a Compose service's image.
  */
 import { type PersistentVolume, persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
 import { editable, type Observed } from "../../../kinds/kind.ts";

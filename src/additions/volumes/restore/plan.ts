@@ -1,6 +1,8 @@
 /**
  * Plans the restore of a group of volumes and host paths that the same pods use. Decides whether each member of the
  * group is created, replaced or kept, or rejects the restore. These functions do no I/O.
+ *
+ * `saved` is an item as it is in the backup, and `live` is the same item in the running cluster.
  */
 import { BackupError } from "../../backup/backup_error.ts";
 import type { BackupContents, ChosenSnapshot, MissingData } from "./contents.ts";

@@ -1,6 +1,9 @@
 /**
  * Plans the restore of volumes and host paths into a running cluster. It reads the cluster but changes nothing. Data
  * that the same pods use forms a group, whose members are restored together.
+ *
+ * `saved` is an item as it is in the backup, and `live` is the same item in the running cluster. A "hold" is a stored
+ * marker that keeps pods from using data during an operation such as a restore.
  */
 
 import { namespaceKind } from "../../../kinds/core/namespace.ts";
@@ -310,8 +313,8 @@ function checkFormerPaths({ request, saved, live }: PlanningContext, member: Pla
 }
 
 /**
- * Determines whether the cluster has the member's data. `hasData` is whether the backup has data for any member of the
- * group. If not, most checks are skipped.
+ * Determines whether the cluster has the member's data. `backupHasData` is whether the backup has data for any member
+ * of the group. If not, most checks are skipped.
  */
 async function presenceOf(
   planning: PlanningContext,
@@ -382,8 +385,8 @@ const prepareVolume: Prepare = async ({ context, data: { repository }, request, 
 };
 
 /**
- * Throws if the service is running. Its container would keep the old volume, and switch to the restored one at its next
- * restart.
+ * Throws if the item is the volume for a VOLUME path of a running Compose service. The service's container would keep
+ * the old volume, and switch to the restored one at its next restart.
  */
 function checkServiceStopped(saved: Item, { namespace, input }: PlanningContext["live"]): void {
   const imageVolume = saved.volume && imageVolumeOf(saved.volume);

@@ -125,6 +125,8 @@ async function describeHostConflicts(client: Client, namespace: string): Promise
     });
   return namespaceIngresses.flatMap(({ metadata, spec }) =>
     [...new Set(spec.rules?.flatMap(({ host }) => host ?? []))].flatMap((host) => {
+      // There is no conflict if the namespace has a role for the host. The role "fallback" does not count, because it
+      // covers only wildcard rules and default backends.
       if ((hostRolesByNamespace.get(namespace)?.get(host) ?? "fallback") !== "fallback") return [];
       const owner = [...hostRolesByNamespace].find(([, roles]) => roles?.get(host) === "owner")?.[0];
       if (owner === undefined || isShared(host, owner)) return [];

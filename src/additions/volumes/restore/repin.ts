@@ -43,8 +43,8 @@ export function repinnedFields({ nodeName, nodeSelector, affinity }: Spec, map: 
 }
 
 /**
- * A change to one workload's pod template. It is computed once and stored, because applying the node map a second time
- * could give a different result.
+ * A change to one workload's pod template. It is computed once and stored, because the node map is not idempotent: with
+ * a=b and b=c, a retry would move a workload from a to c.
  */
 export const Repin = z.object({
   resource: z.enum(["deployments", "statefulSets", "daemonSets", "cronJobs"]),

@@ -34,8 +34,8 @@ export class DataRestore {
   readonly repository: Repository;
   readonly nodeMap: NodeMap;
   /**
-   * The backup's contents, without namespace information. To choose volumes, use the contents that `readNamespace`
-   * returns.
+   * The backup's images and dumps. To choose volumes, use `readNamespace(...).contents` instead, which also knows when
+   * the namespace was created, and so which earlier backups belong to it.
    */
   readonly contents: BackupContents;
   readonly #context: RestoreContext;
@@ -78,7 +78,8 @@ export class DataRestore {
     const input = savedInventoryInput(this.source.backup, [namespace], revision, this.#context.random);
     const contents = new BackupContents(this.source, this.#openRepository.snapshots, input.namespaces);
     const items = takeInventory(input).filter((item) => item.namespace === namespace);
-    // Volumes that were used together stay in one group even if their Compose project was down during this backup.
+    // Volumes that the same pods use form a group. If their Compose project was down during this backup, no pod links
+    // them, so take their group from an earlier backup.
     const unusedItemIds = new Set(items.flatMap(({ id, workloads }) => (workloads.length === 0 ? [id] : [])));
     const groupOf = (item: Item) => contents.formerGroupOf(item)?.members.find(({ id }) => unusedItemIds.has(id))?.id;
     return { input, items: items.map((item) => ({ ...item, group: groupOf(item) ?? item.group })), contents };

@@ -43,7 +43,8 @@ export async function restoreGroup(
     for (const member of staged) restored.push({ ...(await member.commit()), bytes: member.bytes });
   } catch (error) {
     for (const member of staged.slice(restored.length)) await member.discard().catch(() => undefined);
-    // An unsafe path is rejected before any data changes, so it counts as a failure before the first commit.
+    // A node reports `unsafePathReason` (for example, for a symbolic link) only before it changes any data, so that
+    // error counts as a failure before the first commit.
     const wasRejected = restored.length === 0 && error instanceof StatusError && error.reason === unsafePathReason;
     if (isCommitting && !wasRejected) await onLeftOnHold?.();
     else for (const member of newlyHeld) await member.releaseHold().catch(() => undefined);

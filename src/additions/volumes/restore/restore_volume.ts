@@ -112,6 +112,7 @@ export async function stageVolume(
   const existing = await getIfExists(client, persistentVolumeKind, { name });
   if (existing !== undefined) await checkRestorable(client, existing, path);
   const earlierHoldData = existing && holdOf(existing)?.data;
+  // After a commit, the hold's `committed` field is "SNAPSHOT@NODE", so that a repeated restore can skip the volume.
   const isCommitted = earlierHoldData?.committed === `${snapshot.id}@${nodeName}` && earlierHoldData.path === path;
   const excludes = existing === undefined || request.excludes?.length === 0 ? undefined : request.excludes;
   const options = { ...(signal && { signal }), ...(onProgress && { onProgress }) };
@@ -276,7 +277,8 @@ export async function createOrUpdateVolume(
     await client.create(persistentVolumeKind, { ...manifest, metadata: { ...manifest.metadata, annotations } });
   } else if (record !== undefined)
     await changeVolume(client, name, (latest) => {
-      // The promotion kind "chosen" makes every other node preserve its copy as a snapshot instead of overwriting it.
+      // "chosen" tells the other nodes that a user selected this data. Their replicas may be newer, so they preserve
+      // them as snapshots.
       const promotion = { from: nodeOfVolume(latest) ?? record.holder, at: record.since, kind: "chosen" } as const;
       return replicaRecordPatch(latest, { ...record, promotion }, clock.now());
     });

@@ -43,9 +43,11 @@ export async function recordRestoredBackup(client: Client, plan: ClusterPlan): P
 }
 
 /**
- * Returns the new backup status of a volume or path, or undefined to leave it unchanged. The status stays unchanged if
- * the restore has warnings, because the data is then either inconsistent or from an older backup that is already
- * recorded.
+ * Returns a status that names the restored backup as the last good backup of a volume or path, or undefined to leave
+ * the status unchanged.
+ *
+ * An item with `warnings` keeps its status. A warning means either that the snapshot is inconsistent, and so is not a
+ * good backup, or that it comes from an older backup, which the restored status already names.
  */
 function statusOf(
   { repository }: ClusterPlan,
@@ -60,8 +62,11 @@ function statusOf(
 async function recordInSchedule(client: Client, { source, repository }: ClusterPlan): Promise<void> {
   const file = lastSegment(source);
   const [name, state] = [parseBackupName(file), await findBackupState(client)];
-  // If volume backups are on but the plan has no repository, there is no evidence that the volume data was saved.
+  // Only a scheduled backup counts, and only such a backup has an `owner` in its name. If the schedule includes volumes
+  // but the plan has no restic repository, the volumes may not have been saved, so do not report a success.
   if (name?.owner === undefined || state === undefined || (state.volumes === "on" && repository === undefined)) return;
+  // `last` and `file` are the time and name of the last successful backup. `restored` makes the next backup due at
+  // once. `problem` and `tried` are the error and time of a failed attempt, and null removes them.
   const data = { last: name.created, file, restored: "true", problem: null, tried: null };
   await client.patch(configMapKind, scheduleObject, mergePatch, { data });
 }

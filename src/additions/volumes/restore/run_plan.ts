@@ -49,10 +49,7 @@ export async function readOrigin(client: Client, { manifest: { clusterUid, creat
   return { otherCluster: runningClusterUid === clusterUid ? undefined : clusterUid, text };
 }
 
-/**
- * Returns the volumes and paths to report to the user. Omits host paths that are backed up only on request and have no
- * data.
- */
+/** Returns the volumes and paths to report to the user. Omits host paths that the user never opted to back up. */
 export function shownMembers({ groups, request }: DataPlan): ReadyMember[] {
   return groups
     .flat()

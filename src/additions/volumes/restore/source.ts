@@ -1,6 +1,7 @@
 /**
  * Reads the files that are stored next to a backup archive: the key file, which contains the encrypted password for the
- * volume data, and the manifests, which list the data that each backup saved. Both the CLI and the console use this.
+ * volume data, and the data manifests, which list the data that each backup saved. Both the CLI and the console use
+ * this.
  */
 
 import type { Random } from "../../../env/random.ts";
@@ -20,8 +21,9 @@ import { objectsOfKind } from "./saved_inventory.ts";
 
 export interface SourceOptions extends Pick<Repository, "to" | "s3"> {
   readonly destination: Destination;
-  /** The archive's file name, and its contents. */
+  /** The archive's file name. */
   readonly name: string;
+  /** The archive's contents. `backup.manifest` is the archive's own metadata, not a data manifest. */
   readonly backup: Backup;
   readonly decryption: Decryption;
   readonly random: Random;
@@ -38,7 +40,9 @@ export function passwordIn(backup: Backup, random: Random): string | undefined {
   return encoded ? Buffer.from(encoded, "base64").toString() : undefined;
 }
 
-/** Reads the key file and the manifests. Throws if the archive's manifest is damaged, or if its key file is lost. */
+/**
+ * Reads the key file and the data manifests. Throws if this backup's data manifest is damaged or its key file is lost.
+ */
 export async function readSource(options: SourceOptions): Promise<RestoreSource> {
   const { to, s3, name, backup, decryption, random, recoverKey = false } = options;
   const files = await options.destination.list();
@@ -75,7 +79,7 @@ export async function readSource(options: SourceOptions): Promise<RestoreSource>
 }
 
 /**
- * Reads a backup's manifest. Returns a BackupError instead of throwing it, because the error matters only if that
+ * Reads a backup's data manifest. Returns a BackupError instead of throwing it, because the error matters only if that
  * backup is needed. Such errors are expected if other clusters' backups share the destination.
  */
 export function tryReadManifest(

@@ -1,6 +1,6 @@
 /**
  * Runs at the first start of a cluster that was restored from a backup, before any controller or kubelet. It:
- * - puts holds on the volumes and host paths whose data is not restored yet, so that no pod uses them;
+ * - puts a "hold" (a marker that blocks pods) on each volume and host path whose data is not restored yet;
  * - decides which of the backup's nodes this server replaces (the "takeover");
  * - marks the other absent nodes as unreachable.
  */

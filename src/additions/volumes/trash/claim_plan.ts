@@ -2,6 +2,9 @@
  * Decides how `wherry undelete` gives a deleted claim its data back from the nodes' trash. It does no I/O;
  * undelete_steps.ts applies the plans. A replicated volume can have trash entries on several nodes: the data on its
  * holder (the node that served it), and secondary copies, which are the standby copies and snapshots on other nodes.
+ *
+ * A "record" is a volume's replication state, which is stored in an annotation of its PersistentVolume. A "hold" is a
+ * stored marker that keeps pods from using data during an operation such as a restore.
  */
 
 import type { PersistentVolume } from "../../../kinds/core/persistent_volume.ts";
@@ -103,6 +106,7 @@ export const createdAtMsOf = (volume: Volume | undefined): number =>
 
 const maxOriginKeys = 8;
 
+/** Builds the annotation value that identifies which deleted data an undeleted volume contains. */
 export function originFor({ key, oldVolume, deletion }: DeletedClaim): Origin {
   const earlierKeys = (oldVolume && originOf(oldVolume)?.keys) ?? [];
   const keys = [...new Set([key, ...earlierKeys])].slice(0, maxOriginKeys);
@@ -116,7 +120,8 @@ export function hasDataOf(volume: Volume, { key, claim, oldVolume }: DeletedClai
   if (hold?.operation === undeleteOperation && hold.data?.key === key) return true;
   if (key === claim.metadata.uid && volume.metadata.uid === oldVolume?.metadata.uid) return true;
   if (volume.metadata.name !== claim.spec.volumeName || originOf(volume) !== undefined) return false;
-  // An administrator has created a retained volume's object again, or an older Wherry release began this undelete.
+  // The name matches, but the annotation that identifies the data is missing. Accept the volume in two cases: an
+  // administrator re-created the PersistentVolume of retained data, or an older Wherry release began this undelete.
   const wasRetained = key === claim.metadata.uid && oldVolume?.spec.persistentVolumeReclaimPolicy === "Retain";
   return (wasRetained && !volume.spec.claimRef?.uid) || recoveryOf(volume) !== undefined;
 }
@@ -182,8 +187,9 @@ function planForExistingVolume(
   )
     return missingBecause(`its volume ${name} now belongs to ${claimRef.namespace}/${claimRef.name}`);
   const isReleased = claimRef?.uid !== undefined && claimRef.uid !== "" && claimRef.uid !== currentClaim?.metadata.uid;
-  // A volume whose holder is lost does not count as being deleted, so its standby can be promoted. This is safe,
-  // because a holder that returns checks again before it deletes anything.
+  // Only the holder deletes a volume's data. If the holder is lost, do not wait for that: rebind the volume, so that
+  // the user can promote its standby. This is safe, because a holder that returns reads the volume again before it
+  // deletes anything.
   const hasLostHolder = replicaRecordOf(existingVolume) !== undefined && !trash.retentionMsByNode.has(nodeName);
   const isDeleted = isReleased && policy === "Delete" && existingVolume.status.phase !== "Failed" && !hasLostHolder;
   if ((isDeleted || recovery !== undefined) && trash.unreachable.has(nodeName)) return unreachablePlan(nodeName);
@@ -301,6 +307,7 @@ function planFromFallback(
     promotion: {
       from: holder,
       at: formatTime(nowMs),
+      // "manual" promotes the standby's copy, and "chosen" promotes a specific snapshot.
       kind: snapshot === undefined ? "manual" : "chosen",
       snapshot: snapshot ?? copy,
     },

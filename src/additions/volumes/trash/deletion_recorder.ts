@@ -1,6 +1,7 @@
 /**
  * Saves the API objects of a namespace or claim just before they are deleted, so that `wherry undelete` can re-create
- * them. It also removes the saved records when they expire. It runs on the leader.
+ * them. The objects of one deletion form a "kept record" (kept_objects.ts), which is removed when it expires. This runs
+ * on the leader.
  */
 
 import { createHash } from "node:crypto";

@@ -17,8 +17,9 @@ import { separateDeletions } from "./repeated_deletions.ts";
 export type NodeEntry = TrashListing["entries"][number] & {
   readonly nodeName: string;
   /**
-   * The key of this entry's data, if that key is not the claim's UID. It is set if a cluster restore brought the claim
-   * back and the claim was then deleted again. See `dataKeyOf`.
+   * The key of this entry's data, if that key is not the claim's UID. Entries are normally keyed by that UID. But a
+   * cluster restore can bring a claim back, so the same UID can be deleted twice. The earlier deletion then needs its
+   * own key.
    */
   readonly ownKey?: string;
   /** Set if the entry neither expires nor is purged under disk pressure. */
@@ -53,7 +54,7 @@ export interface TrashContents {
   readonly deletions: readonly Deletion[];
   /** The trash retention period of each node that responded. */
   readonly retentionMsByNode: ReadonlyMap<string, number>;
-  /** The nodes that run an older Wherry release, which lets all data expire. */
+  /** The nodes that run an older Wherry release, on which even replaced data expires from the trash. */
   readonly outdatedNodes: ReadonlySet<string>;
   /** The error of each node that did not respond. */
   readonly unreachable: ReadonlyMap<string, string>;

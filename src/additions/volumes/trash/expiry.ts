@@ -1,7 +1,10 @@
 /** Decides when an item in the trash has expired, without trusting the wall clock alone. */
 import type { Clock } from "../../../env/clock.ts";
 
-/** The minimum time to keep an item after this process first sees it, in case the wall clock is wrong. */
+/**
+ * The minimum time to keep an item after this process first sees it, unless the retention period is shorter. If the
+ * wall clock is wrong at startup, this leaves time to correct it before items expire early.
+ */
 const graceMs = 12 * 3_600_000;
 
 export class Expiry {

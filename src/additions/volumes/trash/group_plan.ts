@@ -28,9 +28,9 @@ export const namespaceStateOf = (input: InventoryInput): NamespaceState => ({
 const sameDeletionWindowMs = 60_000;
 
 /**
- * Reads an image volume's record from the PersistentVolume, because any user can write the claim's annotation. Here, an
- * "image volume" is the anonymous volume behind a VOLUME path of a Compose service's image, not Kubernetes' `image`
- * volume source. Its `slot` identifies the service replica.
+ * Reads an image volume's service and path from the PersistentVolume, because any user can write the claim's
+ * annotation. Here, an "image volume" is the anonymous volume behind a VOLUME path of a Compose service's image, not
+ * Kubernetes' `image` volume source. Its `slot` identifies the service replica.
  */
 const imageVolumeInfoOf = (volume: Volume | undefined) => volume && imageVolumeOf(volume);
 const isSamePath = (a: ImageVolume | undefined, b: ImageVolume) => isSameService(a, b) && a?.path === b.path;
@@ -90,8 +90,8 @@ function successorsOf({ oldVolume, deletion }: DeletedClaim, { items, workloads 
     (originOf(volume)?.deletedAtMs ?? Number.POSITIVE_INFINITY) > createdAtMsOf(oldVolume);
   const rank = (item: Item) =>
     imageVolumeInfoOf(item.volume)?.slot === image.slot ? 0 : isOfConcurrentReplica(item) ? 2 : 1;
-  // Consider another replica's volume only if running pods use all existing volumes. In that case, a volume that the
-  // undelete adds would stay unused until a restart.
+  // Replace another replica's volume only if every pod already has a volume. No pod would then mount an additional
+  // volume, so the undeleted data would stay unused until a restart.
   return samePathVolumes
     .filter((item) => (podCount > 0 && samePathVolumes.length >= podCount) || !isOfConcurrentReplica(item))
     .sort((a, b) => rank(a) - rank(b));
@@ -172,8 +172,8 @@ export function planGroup(
         (a, b) => a - b,
       ) as [number, number];
       const next = deletion.deletedAtMs === firstDeletionMs ? successor : otherSuccessor;
-      // The deletions count as one instant if both volumes existed at the first deletion, and no pod could start
-      // between the deletions.
+      // Volumes that were deleted at different times still have matching data if no pod wrote in between. That holds if
+      // both existed at the first deletion, and the first volume was not re-created before the second deletion.
       const didCoexist = Math.max(createdAtMsOf(oldVolume), createdAtMsOf(other.volume)) <= firstDeletionMs;
       return didCoexist && (next === undefined || createdAtMsOf(next) >= lastDeletionMs - sameDeletionWindowMs);
     };

@@ -14,6 +14,10 @@ export interface EntryState {
   readonly holder?: HolderState | undefined;
 }
 
+/**
+ * "has the data": the holder's trash has the volume. "responds": the holder is reachable, but its trash does not have
+ * the volume. "lost": the holder is unreachable.
+ */
 type HolderState = "has the data" | "responds" | "lost";
 
 /**
@@ -47,10 +51,7 @@ export function mayShareDeletion(a: TrashEntry, b: TrashEntry): boolean {
   return first === undefined || second === undefined || Math.abs(first - second) < sameDeletionWindowMs;
 }
 
-/**
- * Returns the holder's state for a secondary entry. The second argument lists the holder's trash, and is undefined if
- * the holder is unreachable.
- */
+/** Returns the holder's state for a secondary copy. `holderTrash` is undefined if the holder is unreachable. */
 export function holderStateOf(secondaryCopy: TrashEntry, holderTrash: readonly TrashEntry[] | undefined): HolderState {
   if (holderTrash === undefined) return "lost";
   const isPrimaryData = (each: TrashEntry) =>
@@ -66,6 +67,10 @@ export function replacementInfoOf(entry: TrashEntry): Pick<TrashEntry, "replacem
   return (entry.reason === "deleted" || isSecondaryCopy(entry) ? replacedOf(entry.volume) : undefined) ?? entry;
 }
 
+/**
+ * Describes a purge of the entry as input for `whyKeep`. `isReleased` means that the user chose to delete the data, so
+ * that even its last copy may be purged.
+ */
 function plannedDeletionOf(entry: TrashEntry, { isEmpty, holder }: EntryState): PlannedDeletion {
   const target = { timeMs: entry.trashedAtMs, isGood: true };
   const replacedBy = (timeMs: number, isDerivedFromTarget: boolean) => ({
@@ -77,7 +82,8 @@ function plannedDeletionOf(entry: TrashEntry, { isEmpty, holder }: EntryState): 
   if (isEmpty === true || entry.reason === "moved") return replacedBy(target.timeMs, true);
   const { replacement } = replacementInfoOf(entry);
   if (replacement !== undefined) return replacedBy(replacement.timeMs, false);
-  // This includes restores by older Wherry releases, which did not record the replacement.
+  // The data was replaced, but the entry does not say by what, for example after a restore by an older Wherry release.
+  // Assume that the new data lacks some of it, so that the entry is kept.
   if (entry.pool?.hasKeptData || (entry.reason !== "deleted" && !isSecondaryCopy(entry)))
     return replacedBy(target.timeMs, false);
   if (!isSecondaryCopy(entry)) return { target, remainingCopies: [], isReleased: true };

@@ -30,11 +30,11 @@ const Summary = z.object({
   /** The objects that could not be kept, and why. */
   omitted: z.array(z.string()),
   /**
-   * Copied from the trash entry, and set only by `wherry undelete`. That command saves a record before it starts, so
-   * that it can be repeated after an interruption.
+   * The ID shared by the data that one operation, such as a restore, replaced together. Set only in the record that
+   * `wherry undelete` saves before it starts, which lets it resume after the data has left the node's trash.
    */
   group: z.string().optional(),
-  /** Like `group`, copied from the trash entry and set only by `wherry undelete`. */
+  /** The node whose trash had the data. Set in the same case as `group`. */
   nodeName: z.string().optional(),
   /** The number of Secrets that the record is split into. */
   parts: z.number(),

@@ -7,11 +7,12 @@ interface Annotated {
   readonly metadata: { readonly annotations?: Readonly<Record<string, string>> | undefined };
 }
 
-/** The operation name in the holds that an undelete puts on volumes to keep pods from using them. */
+/** An undelete blocks pods from a volume with a "hold" annotation. This is the operation's name in that annotation. */
 export const undeleteOperation = "undelete";
 
 /** Set on a re-created volume until its data is back, so that an interrupted undelete can be finished. */
 export const recoveryAnnotation = "wherry.io/undeleting";
+/** The trash entry (`id`) to recover, and the node and path to move its data to. */
 const Recovery = z.object({ nodeName: z.string(), id: z.string(), path: z.string() });
 export type Recovery = z.infer<typeof Recovery>;
 

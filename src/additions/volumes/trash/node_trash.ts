@@ -1,6 +1,8 @@
 /**
  * Implements this node's trash, which keeps deleted and replaced volume data for a while so that `wherry undelete` can
  * restore it. DESIGN.md describes its layout on disk and the order of its writes.
+ *
+ * Each entry consists of the data and a "record", the JSON file beside it that describes the data.
  */
 
 import { z } from "zod";

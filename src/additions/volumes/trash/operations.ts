@@ -51,7 +51,10 @@ export const purgeFromTrash: Operation<{ readonly id: string }, object> = {
   result: z.object({}),
 };
 
-/** Makes the node list the trash that is beside this volume's directory, if there is one. */
+/**
+ * Makes the node look for a trash directory beside this volume's directory, and include it in later listings. A
+ * reinstalled node does not know its old trash directories.
+ */
 export const locateTrash: Operation<Pick<TrashEntry, "volume">, object> = {
   name: "trash-locate",
   allowed: "admins",
@@ -59,7 +62,7 @@ export const locateTrash: Operation<Pick<TrashEntry, "volume">, object> = {
   result: z.object({}),
 };
 
-/** See `Trash.markRestored`. */
+/** Marks the claim's deleted data as replaced by a restore, so that it no longer expires. */
 export const markRestoredInTrash: Operation<{ readonly claimUid: string }, object> = {
   name: "trash-mark-restored",
   allowed: "admins",

@@ -21,6 +21,7 @@ export async function trashPoolVolume(
   const newest = snapshots.findLast((each) => each.name.startsWith(user) || each.name.startsWith(kept));
   await trash.put({
     path: pool.directoryOf(name),
+    // Only the main copy of a volume gets the reason "deleted". Replicas on other nodes are stored as "replaced".
     reason: servesVolume ? "deleted" : "replaced",
     volume,
     storage: poolStorage,
@@ -28,8 +29,8 @@ export async function trashPoolVolume(
     pool: {
       copies: (await copiesOf(pool, name)).filter(({ isDamaged }) => !isDamaged).map((copy) => copy.name),
       snapshot: newest && { name: newest.name, createdAtMs: newest.createdAtMs },
-      // A node that used to serve the volume may still have its old data, which has not been turned into a snapshot
-      // yet.
+      // A node that used to serve the volume may still have its old data, which has not been turned into a "kept-"
+      // snapshot yet. Both may have writes that no other node has, so `hasKeptData` stops the entry from expiring.
       hasKeptData:
         snapshots.some((each) => each.name.startsWith(kept)) || (!servesVolume && (await pool.hasData(name))),
     },

@@ -1,6 +1,9 @@
 /**
  * A cluster restore can bring back a deleted claim with its old UID, so one UID can be deleted several times. These
  * pure functions tell such deletions apart.
+ *
+ * A deletion leaves a summary of its API objects, and trash entries on the nodes: one primary copy of the data and, for
+ * a replicated volume, secondary copies.
  */
 import { dataKeyOf, isSecondaryCopy, mayShareDeletion, releasedAtMsOf, sameDeletionWindowMs } from "./keep.ts";
 import type { KeptSummary } from "./kept_objects.ts";
@@ -16,7 +19,8 @@ export function separateDeletions<Entry extends TrashEntry>(
   entries: readonly Entry[],
   summaries: readonly KeptSummary[],
 ): (Entry & { readonly ownKey?: string })[] {
-  // Skip the summaries that have a node name. An undelete wrote them, and their times come from that node's clock.
+  // Use only the summaries that the leader wrote. A summary with a `nodeName` was written by an undelete, and its time
+  // comes from that node's clock, which may be wrong.
   const summaryTimesMs = new Map(
     summaries
       .filter(({ nodeName }) => nodeName === undefined)

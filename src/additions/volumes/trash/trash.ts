@@ -24,10 +24,7 @@ export const dockerStorage = "docker-volume";
 export const Replacement = z.object({
   /** The time of the new data, such as the time of its backup. */
   timeMs: z.number(),
-  /**
-   * Set if this PVC was undeleted together with another PVC that the same pods use. Names the PVC that the user
-   * requested.
-   */
+  /** If an undelete of several PVCs replaced the data, the name of the PVC that the user requested. */
   along: z.string().optional(),
 });
 export type Replacement = z.infer<typeof Replacement>;

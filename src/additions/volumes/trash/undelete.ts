@@ -109,8 +109,8 @@ async function checkOnlyWriter({ client }: UndeleteContext, { deletion, objects 
   const problem = await secondWriterProblem(client, {
     namespace: deletion.namespace,
     savedObjects: inventoryInputOf(objects),
-    // The trash has no record of other namespaces, so assume that the data was already shared if the other workload
-    // predates the deletion.
+    // The trash does not have the objects of other namespaces, so assume that the data was already shared if the other
+    // workload predates the deletion.
     wasSharing({ workload: { namespace, name, pod } }, live) {
       const { deployments = [], statefulSets = [], daemonSets = [], cronJobs = [] } = live;
       const owners = [...deployments, ...statefulSets, ...daemonSets, ...cronJobs].filter(
@@ -160,6 +160,7 @@ async function executePlan(context: UndeleteContext, plan: UndeletePlan, request
     group,
     replacement: {
       timeMs: source.deletion.deletedAtMs,
+      // The name that the user requested, if other claims are undeleted along with it.
       along: request.kind === "namespace" ? undefined : requestedName,
     },
   });

@@ -9,7 +9,7 @@ import { undeleteOperation } from "./marks.ts";
 import type { UndeleteRequest } from "./undelete_context.ts";
 import type { PlannedClaim, UndeletePlan } from "./undelete_plan.ts";
 
-/** Whether a claim with the same identity exists, and is not bound to the volume that is being restored. */
+/** Whether a new claim has taken the deleted claim's place, and is not bound to the volume that is being restored. */
 export const isConflict = ({ currentClaim, plan }: PlannedClaim): boolean =>
   currentClaim !== undefined &&
   (plan.action === "recover" || plan.action === "rebind") &&
@@ -119,7 +119,10 @@ function mixedWithFallbackCopies({ claims, namespaceState, sources }: UndeletePl
   });
 }
 
-/** Throws unless the existing claim with the same identity can be replaced without losing data. Returns warnings. */
+/**
+ * Throws unless the claim that has taken the deleted claim's place can be replaced without losing data. Returns
+ * warnings.
+ */
 function checkReplaceable(
   planned: PlannedClaim,
   { replace }: UndeleteRequest,

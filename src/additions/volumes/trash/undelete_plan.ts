@@ -83,7 +83,7 @@ export async function planUndelete(context: UndeleteContext, request: UndeleteRe
     const paths = sources.flatMap((source) => (source.deletion.kind === "path" ? source.deletion.name : []));
     return { states, ...planGroup(states, paths, namespaceState, deletions) };
   };
-  // Add the other deleted claims that the same pods used (the plan's `companions`), until the group is complete.
+  // Add the other deleted claims that the same pods used, until no more are found.
   for (
     let [next] = planGroupFor(initialState.namespaceState).additionalClaims;
     next !== undefined;
@@ -221,7 +221,8 @@ async function readSource(
   const deletedClaims = claimsIn(objects)
     .filter(({ spec }) => spec.volumeName)
     .map((claim) => {
-      // For a deletion without saved objects, an older Wherry release recorded the trash entry's ID.
+      // If an older Wherry release began this undelete, it saved the deletion under the ID of its trash entry. Take the
+      // data's key from that entry.
       const entry = kind === "pvc" ? deletion.entries.find(({ id }) => id === deletion.id) : undefined;
       const recordedUid = kept.claims.find(({ name }) => name === claim.metadata.name)?.uid ?? claim.metadata.uid;
       const oldVolume = volumeOfClaim(claim, volumes) ?? entry?.volume;

@@ -33,7 +33,7 @@ export async function restoreVolume(context: UndeleteContext, planned: PlannedCl
   const { name } = plan.volume.metadata;
   if (plan.action === "recover") {
     // Recover the replicas on other nodes before creating the volume. Once the volume exists, the standby node creates
-    // a new replica in the same directory.
+    // a new replica in the same directory, which would block the recovery.
     for (const { nodeName, id, path } of plan.secondaryCopies)
       await caller.call(nodeName, recoverFromTrash, { id, path }).catch((error: unknown) => {
         const what = `the snapshots of claim ${claim.metadata.name} on node ${nodeName}`;

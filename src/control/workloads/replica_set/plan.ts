@@ -119,7 +119,8 @@ export function replicaSetStatus(
         ? editable(previousFailure)
         : { type: "ReplicaFailure", status: "True", lastTransitionTime: rfc3339(nowMs), ...failure },
     );
-  // A server that has exited is not available, so a rolling update keeps the previous version running.
+  // A Compose pod that has exited with 0 counts as ready and available, unless it is meant to keep serving requests
+  // (`mustKeepRunning`). Such a pod stays unavailable, so that a rolling update keeps the previous version running.
   const hasSucceeded = (pod: ObservedPod) => isDone(pod) && !mustKeepRunning(minReadySeconds, pod.spec.containers);
   return {
     replicas: active.length,

@@ -38,6 +38,8 @@ peerLinkContract("the real link", async () => ({
 }));
 
 describe("the real link", () => {
+  // If two peers have several connections, the peer with the lower public key decides which one to use, and the other
+  // peer follows.
   let deciderIdentity: PeerIdentity;
   let followerIdentity: PeerIdentity;
   const closers: (() => unknown)[] = [];

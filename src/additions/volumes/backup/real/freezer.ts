@@ -23,8 +23,8 @@ export interface FreezerOptions {
 const guardMarginSeconds = 10;
 const thawAttempts = 3;
 /**
- * How long to remember the time at which a container was thawed, for `wasPausedSince`. No container probe runs this
- * long.
+ * How long to remember the time at which a container was thawed, for `wasPausedSince`. The kubelet uses that method to
+ * retry a probe that failed during a pause, and no probe runs this long.
  */
 const thawHistoryMs = 3_600_000;
 /**

@@ -70,8 +70,8 @@ export interface StreamedFile {
 }
 
 /**
- * The minimum total hole size for streaming a file. Each streamed file needs its own restic process. The limit is high
- * enough to exclude PostgreSQL WAL segments, of which there can be hundreds.
+ * The minimum total hole size for streaming a file. Each streamed file needs its own restic process, so the limit is
+ * high enough to exclude PostgreSQL WAL segments, of which there can be hundreds.
  */
 const minStreamedHoleBytes = 16 * 1024 ** 2;
 

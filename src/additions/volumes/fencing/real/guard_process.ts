@@ -21,7 +21,7 @@ export interface GuardProcessOptions {
    * watchdog.
    */
   readonly watchdog?: (() => Promise<string>) | undefined;
-  /** Starts the guard in a systemd scope, so that it outlives Wherry's unit. */
+  /** Starts the guard in a systemd scope, so that the guard outlives Wherry's unit. */
   readonly usesSystemd: boolean;
   readonly clock: Clock;
   readonly log: Log;
@@ -100,7 +100,8 @@ export class GuardProcess implements Guard {
   }
 
   async release(): Promise<void> {
-    // If the guard has died, the watchdog is still running, and a new guard has to close it.
+    // If the guard has died, the watchdog is still counting down and would reset the host. Read its path from the
+    // orders file, so that `#send` can start a new guard that closes it.
     this.#watchdogPath ??= this.#readOrders()[0]?.[3];
     try {
       if (existsSync(this.#path("orders"))) await this.#send("exit", []);

@@ -1,12 +1,29 @@
 /**
- * The fencing guard, which freezes pods whose volume lease has expired. ../DESIGN.md explains why it is a bash script.
- * Its only argument is a directory with these files:
- * - `orders`: the line "1 SEQUENCE run|exit WATCHDOG|none", where 1 is the format's version, followed by a line "UNTIL
- * POD EPOCHS CGROUP CGROUP" for each pod. UNTIL is an uptime in hundredths of a second, "kill" or "thaw". The cgroups
- * are the directories that Docker's two cgroup drivers would use.
- * - `status`: "SEQUENCE ok|pending|no-watchdog [CAUSE]". "pending" means that a pod that must be frozen is not frozen
- * yet. The cause is repeated here from the file `error`, because bash empties that file on every attempt.
- * - `pid`: the guard's PID. A guard exits if it finds a different PID there.
+ * The fencing guard freezes pods whose volume lease has expired, so that another node can take over the volume. It
+ * feeds the host's watchdog only while all such pods are frozen, so the host resets if the guard fails. It is a bash
+ * script because bash needs a tenth of the memory of a Bun process.
+ *
+ * Its only argument is a directory with the following files.
+ *
+ * Wherry writes `orders`. The first line is "1 SEQUENCE ACTION WATCHDOG":
+ * - 1 is the format's version.
+ * - SEQUENCE increases with each write.
+ * - ACTION is "run" or "exit".
+ * - WATCHDOG is the device's path, or "none".
+ *
+ * Each further line describes one pod, as "UNTIL POD EPOCHS CGROUP CGROUP":
+ * - UNTIL is the host uptime at which to freeze the pod (in hundredths of a second), "kill" or "thaw".
+ * - POD and EPOCHS identify the pod and its volumes for a restarted Wherry. The guard ignores them.
+ * - The two CGROUPs are the pod's directory under Docker's cgroupfs driver and under its systemd driver.
+ *
+ * The guard writes `status`, as "SEQUENCE RESULT". RESULT is one of:
+ * - "ok": the orders are in effect.
+ * - "pending": a pod is not frozen yet, or the pass over the pods took a second or more. A lease may have expired
+ *   unnoticed during such a slow pass, so in both cases the guard does not feed the watchdog, and tries again.
+ * - "no-watchdog CAUSE": the watchdog cannot be opened. CAUSE is copied from the file `error`, which Wherry cannot read
+ *   reliably because each new attempt empties it.
+ *
+ * The guard writes its PID to `pid`. It exits if it finds another PID there, because a new guard has then replaced it.
  */
 export const guardScript = `# Wherry's fencing guard. It freezes pods whose volume lease has expired.
 cd "$1" || exit 1

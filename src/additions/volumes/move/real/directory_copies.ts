@@ -31,6 +31,7 @@ const extractOptions = [
  */
 const recentChangeWindowMs = 2000;
 
+/** Returns a digest that changes whenever the entry is modified, replaced or renamed. */
 const versionOf = ({ inode, ctime, path }: Entry) => digestOf(`${inode} ${ctime} ${path}`);
 /**
  * Identifies an entry for `prune`. A directory is identified by its path alone, because the second pass sets its

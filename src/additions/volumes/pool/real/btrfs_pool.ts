@@ -282,8 +282,8 @@ export class BtrfsPool implements Pool {
     if (!(await this.#subvolumes.openIfInitialized())) return;
     await this.#subvolumes.withVolumeLockAndSync(volume, async () => {
       if (await this.#subvolumes.preserveAsSnapshot(volume, keepAs)) {
-        // If the data was damaged, mark the node's snapshots as damaged too. They share its blocks, and now serve as
-        // the standby copy.
+        // If a scrub found the data damaged, mark its snapshots as damaged too, because they share its blocks.
+        // Otherwise a later failover could use them.
         await this.#scrubber.propagateDamage(volume, "copy", this.snapshotPath(volume, keepAs));
         await btrfs("subvolume", "delete", this.dataPath(volume));
       }

@@ -103,8 +103,8 @@ async function shrinkFileSystem(target: string, size: number, bytes: number): Pr
  */
 export async function shrinkImage(image: string, target: string, bytes: number): Promise<void> {
   const { size } = await stat(image);
-  // Create a small file first, so that the file system has some data. Otherwise btrfs allocates a new chunk before it
-  // removes the last one, which can fail for lack of space.
+  // Create a small file first. If the file system has no file data at all, btrfs allocates a new data chunk during the
+  // shrink, which can fail for lack of space.
   const placeholderFile = `${target}/shrinking`;
   try {
     await execute("fallocate", "--length", "4096", placeholderFile);

@@ -1,6 +1,6 @@
 /**
  * Scrubs the pool (the node's btrfs file system for replicated volumes): reads all of it to verify its checksums, and
- * records which volumes are damaged in a file in the pool.
+ * writes the result (a `ScrubRecord`) to scrub.json in the pool.
  */
 import { writeFile } from "node:fs/promises";
 import { z } from "zod";
@@ -31,6 +31,7 @@ const ScrubRecord = z.object({
   damaged: z.array(
     z.object({
       volume: z.string(),
+      /** "data" is the writable volume, and "copy" is a replica of another node's volume. */
       part: z.enum(["data", "copy"]),
       file: z.string(),
       /** The highest subvolume ID that is affected. Subvolumes with a higher ID were created after the check. */
@@ -71,8 +72,8 @@ function updateScrubRecord(root: string, change: (record: ScrubRecord) => Partia
 }
 
 /**
- * Records damage to a volume, replacing its previous entry, and makes a scrub due. The caller must hold the volume's
- * lock.
+ * Saves the damage found in a volume, replacing its previous entry, and makes a scrub due. The caller must hold the
+ * volume's lock.
  */
 export function saveDamage(root: string, damage: Damage): Promise<void> {
   return updateScrubRecord(root, ({ errors, damaged }) => ({
@@ -110,7 +111,7 @@ export async function scrub(
     try {
       const file = await firstUnreadableFile(scratchSnapshot, signal);
       if (file === undefined) continue;
-      // Record the damage for the latest subvolume, because snapshots that were received during the check share the
+      // Attribute the damage to the latest subvolume, because snapshots that were received during the check share the
       // damaged blocks. `withPath` holds the volume's lock.
       await withPath(async (path, part) => {
         damagedVolumes.add(volume);

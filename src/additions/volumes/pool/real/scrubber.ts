@@ -70,7 +70,10 @@ export class Scrubber {
     return (await showSubvolume(path)).id <= damage.lastSubvolume ? damage : undefined;
   }
 
-  /** If the volume is damaged, extends the damage record to the subvolume at `path` and all older subvolumes. */
+  /**
+   * If the volume is damaged, marks the subvolume at `path` and all older subvolumes as damaged too, because they may
+   * share blocks.
+   */
   async propagateDamage(volume: string, part: Damage["part"], path: string): Promise<void> {
     const damage = await this.#damageOf(volume);
     if (damage === undefined) return;

@@ -49,7 +49,7 @@ export class PoolSpaceManager {
     await this.#subvolumes.locks.run("", async () => {
       const plan = planShrink(await this.#measureOpenedPool());
       const nowMs = performance.now();
-      // Free space does not count as surplus while a restore is staged, because the image has just grown for it.
+      // Free space does not count as surplus during a restore, because the image file was grown for the restored data.
       this.#surplusSinceMs =
         plan === undefined || this.stagedRestoreBytes.size > 0 ? undefined : (this.#surplusSinceMs ?? nowMs);
       if (plan === undefined || (!plan.isUrgent && nowMs - (this.#surplusSinceMs ?? nowMs) < surplusDelayMs)) return;

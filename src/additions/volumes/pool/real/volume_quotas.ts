@@ -19,6 +19,7 @@ interface QuotaState {
   /** The volume's size. It is undefined after a restart, because btrfs stores only the quota. */
   sizeBytes: number | undefined;
   quotaBytes: number;
+  /** The space that btrfs counts for partly overwritten extents, beyond the size of the files. */
   overheadBytes: number;
   lastMeasurement?: { readonly referencedBytes: number; readonly atMs: number; readonly nextAtMs: number } | undefined;
 }

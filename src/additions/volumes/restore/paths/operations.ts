@@ -72,6 +72,7 @@ const StageReference = z.object({ path: AbsolutePath, stageId: z.string() });
 const CommitPathRequest = StageReference.extend({
   itemId: z.string(),
   namespace: z.string(),
+  /** An ID shared by all data that this restore replaces. */
   group: z.string().optional(),
   replacement: Replacement.optional(),
 });

@@ -109,7 +109,7 @@ export async function stopPathPods(
   await deletePodsOf(cluster, [{ subject, pods, whyInUse }], options);
 }
 
-/** Creates the saved pods again, and then removes the hold. Does nothing if the path is not held. */
+/** Re-creates the pods without a controller that `stopPathPods` deleted, and then removes the hold, if there is one. */
 export async function releasePathHold(api: Pick<VolumeCluster, "client" | "clock">, target: NodePath): Promise<void> {
   await recreateSavedPods(api, describePath(target), await pathHoldOf(api.client, target));
   await updatePathHold(api.client, target, () => undefined);

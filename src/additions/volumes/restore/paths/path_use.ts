@@ -13,6 +13,12 @@ export interface PathUseOptions {
   readonly files: Pick<RestoreFiles, "resolve">;
 }
 
+/**
+ * Returns:
+ * - `podUids`: the unfinished pods that mount the path.
+ * - `running`: the name of a pod whose running container may be using the path.
+ * - `orphaned`: the name of a pod that was deleted from the API, but still has a running container.
+ */
 export async function findPathUse({ nodeName, client, runtime, files }: PathUseOptions, path: string) {
   // List containers before pods, so that a container whose pod is missing from the list must belong to a deleted pod.
   const { containers } = await runtime.list();

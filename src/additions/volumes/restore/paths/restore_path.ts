@@ -36,6 +36,7 @@ export type PathRestore = PathTarget &
     readonly force?: boolean | undefined;
   };
 
+/** A path whose restored data is "staged": written to a temporary directory, but not yet moved into place. */
 export interface StagedPath {
   readonly bytes: number;
   /** Puts a hold on the path. Returns true if the hold is new, or false if an interrupted restore had left one. */

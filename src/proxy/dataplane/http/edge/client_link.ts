@@ -11,7 +11,7 @@ import { canonicalAddress, type Origin, originOf } from "./trusted_proxy.ts";
 
 /** The interface that client connections use to call their listener. */
 export interface ClientOwner {
-  /** Defers a callback until the current socket events have been handled. See `Wires.afterEvents`. */
+  /** Defers a callback until the current socket events have been handled. See `SocketProvider.afterEvents`. */
   readonly afterEvents: (callback: () => void) => void;
   /** Whether the listener is draining. Each connection then closes after its current request. */
   readonly isDraining: boolean;

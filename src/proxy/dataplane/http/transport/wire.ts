@@ -93,8 +93,8 @@ export type PeerCertificate =
   | { readonly status: "untrusted" | "invalid"; readonly certificate: X509Certificate; readonly reason: string };
 
 /**
- * The certificates for one host's handshakes. Wires cache TLS contexts by the object identity of `pair` and
- * `clientTrust`.
+ * The certificates for one host's handshakes. A `SocketProvider` caches TLS contexts by the object identity of `pair`
+ * and `clientTrust`.
  */
 export interface TlsHost {
   readonly pair: KeyPair;
@@ -145,7 +145,7 @@ export interface WireOutcome {
 
 /**
  * A socket implementation: wire_bun.ts is faster, and wire_node.ts runs everywhere. ingress_proxy.test.ts tests both.
- * Wires have no timeouts of their own while they are open.
+ * The sockets have no timeouts of their own while they are open.
  */
 export interface SocketProvider {
   /** `accept` is called as soon as TCP is connected, and must set `events`. */

@@ -22,8 +22,8 @@ import {
 } from "./wire.ts";
 
 /**
- * Implements `Wires`, the ingress proxy's sockets, with Bun.listen and Bun.connect. In addition to the quirks that
- * tcp_bun.ts lists, Bun 1.4.5 has these:
+ * Implements `SocketProvider`, the ingress proxy's sockets, with Bun.listen and Bun.connect. In addition to the quirks
+ * that tcp_bun.ts lists, Bun 1.4.5 has these:
  * - An accepted socket starts with a timeout of 120 s that traffic does not renew.
  * - A listener gets the context for a handshake from its `serverName` handler, which node:tls also uses.
  * - `serverName` is not called for a client that sends no server name.

@@ -14,7 +14,10 @@ import {
   type TlsHost,
 } from "./wire.ts";
 
-/** Implements `Wires` with node:net and node:tls, for Deno and Node. Writes within one event-loop tick are batched. */
+/**
+ * Implements `SocketProvider` with node:net and node:tls, for Deno and Node. Writes within one event-loop tick are
+ * batched.
+ */
 
 const keepAliveMs = 60_000;
 
