@@ -52,11 +52,14 @@ export function publishersOf({ published }: Pick<RowContext, "published">, conta
     PublishedPort,
     Protocol: protocol.toLowerCase(),
   });
+  const numberOf = (target: unknown) =>
+    container.pod.spec.containers.flatMap(({ ports = [] }) => ports).find(({ name }) => name === target)
+      ?.containerPort ?? Number(target);
   const loadBalancerPorts = (container.index === 0 ? [] : published)
     .filter(({ spec }) => spec.type === "LoadBalancer" && spec.selector?.[composeServiceLabel] === container.name)
     .flatMap(publishedPortsOf)
     .filter(({ targetPort }) => targetPort !== closedTarget)
-    .map(({ port, targetPort, protocol }) => publisher("0.0.0.0", Number(targetPort), port, protocol));
+    .map(({ port, targetPort, protocol }) => publisher("0.0.0.0", numberOf(targetPort), port, protocol));
   const hostPorts = (specOf(container)?.ports ?? []).flatMap(({ hostIP, hostPort, containerPort, protocol }) =>
     hostPort ? [publisher(hostIP || "0.0.0.0", containerPort, hostPort, protocol)] : [],
   );

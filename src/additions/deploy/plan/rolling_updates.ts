@@ -13,6 +13,7 @@ import type { Manifest } from "../manifest.ts";
 import { lastApplied } from "../patch/last_applied.ts";
 import { imageVolumeClaims } from "../record/services.ts";
 import { containersOf, findIn, isKind, listAt } from "../record/workloads.ts";
+import { withNamedPort, withNamedTargets } from "./named_ports.ts";
 import type { Observed } from "./plan.ts";
 import { dataOf, podTemplateOf, selects } from "./usage.ts";
 
@@ -27,17 +28,22 @@ export function withRollingUpdates(observed: Observed, bundle: Bundle): Bundle {
     if (!isKind(manifest, "Deployment")) return manifest;
     const live = findIn(observed.objects, "Deployment", manifest.namespace, manifest.name)?.object;
     const applied = live && lastApplied(live);
-    const rollingManifest = withRollingUpdate(manifest, bundle);
-    const isRolling = mayOverlap(observed, bundle, manifest, live);
-    const [preferred, other] = isRolling ? [rollingManifest, manifest] : [manifest, rollingManifest];
     const hasAppliedTemplate = ({ object }: Manifest) =>
       equalJson(fieldOf(object, "spec", "template"), fieldOf(applied, "spec", "template"));
+    const unnamed = withRollingUpdate(manifest, bundle);
+    // Do not restart the pods only to name their port.
+    const rollingManifest = hasAppliedTemplate(unnamed)
+      ? unnamed
+      : withNamedPort(unnamed, targetPorts(bundle, manifest.object));
+    const isRolling = mayOverlap(observed, bundle, manifest, live);
+    const [preferred, other] = isRolling ? [rollingManifest, manifest] : [manifest, rollingManifest];
     // Switch between the rolling and the plain form only if the pods are replaced anyway. The rolling form adds a
     // startup probe, so switching restarts them.
     if (hasAppliedTemplate(preferred) || !hasAppliedTemplate(other)) return preferred;
     return other === manifest || fieldOf(applied, "spec", "minReadySeconds") !== undefined ? other : preferred;
   });
-  return { ...bundle, manifests };
+  const rolling = manifests.filter(startsFirst);
+  return { ...bundle, manifests: manifests.map((one) => withNamedTargets(observed, rolling, one)) };
 }
 
 /** Whether the project's stateless services overlap by default, whichever command deploys it. */

@@ -113,7 +113,7 @@ export class SimCluster implements DeployCluster {
 
   async respondent(endpoint: Endpoint): Promise<string | undefined> {
     const pods = [...this.node.network.liveAttachments()];
-    for (const { address } of this.#backendsOf(endpoint)) {
+    for (const { address } of this.backendsOf(endpoint)) {
       const [uid] = pods.find(([, cidr]) => cidr.startsWith(`${address}/`)) ?? [];
       const environment = this.#running().find(({ podUid }) => podUid === uid)?.environment;
       if (environment !== undefined) return `${environment.PROJECT}/${environment.SERVICE}`;
@@ -133,7 +133,7 @@ export class SimCluster implements DeployCluster {
     return { path: `/home/ada/${project}`, files: this.#laptop };
   }
 
-  #backendsOf(endpoint: Endpoint): readonly EndpointAddress[] {
+  backendsOf(endpoint: Endpoint): readonly EndpointAddress[] {
     const { listeners = [], http } = this.node.proxy.state ?? {};
     if ("host" in endpoint) {
       const hosts = (http?.listeners ?? []).flatMap((listener) => listener.hosts);

@@ -1,0 +1,63 @@
+/**
+ * Keeps the old pods of a Compose service reachable during a rolling update that changes the container port. Each
+ * version gives its port the same name. From the first change on, the Services and the NetworkPolicy use that name.
+ */
+import type { AnyObject } from "../../../client/rest/object.ts";
+import { isRecord } from "../../../lib/record.ts";
+import { imagePortName } from "../../wherry_api/deploy/image_ports.ts";
+import type { Manifest } from "../manifest.ts";
+import { containersOf, findIn, isActive, isKind, listAt } from "../record/workloads.ts";
+import type { Observed } from "./plan.ts";
+import { podTemplateOf, selects } from "./usage.ts";
+
+const containerPorts = (workload: AnyObject) => containersOf(workload).flatMap(({ ports }) => ports ?? []);
+const namedPortOf = (workload: AnyObject) =>
+  containerPorts(workload).find(({ name }) => name === imagePortName)?.containerPort;
+const isTcp = ({ protocol = "TCP" }: { readonly protocol?: unknown }) => protocol === "TCP";
+
+/** Names the workload's port, if `ports` is a single number and the name is still free. */
+export function withNamedPort(workload: Manifest, ports: readonly unknown[]): Manifest {
+  const [containerPort] = ports;
+  if (ports.length !== 1 || typeof containerPort !== "number" || namedPortOf(workload.object) !== undefined)
+    return workload;
+  const object = structuredClone(workload.object);
+  const [container] = podTemplateOf(object)?.spec.containers ?? [];
+  const listed = containerPorts(object).filter((one) => one.containerPort === containerPort);
+  // A patch identifies a port by its number, so it could name a UDP port of the same number instead.
+  if (container === undefined || !listed.every(isTcp)) return workload;
+  const named = { name: imagePortName, containerPort, protocol: "TCP" };
+  if (listed[0] !== undefined) Object.assign(listed[0], named);
+  else Object.assign(container, { ports: [...(container.ports ?? []), named] });
+  return { ...workload, object };
+}
+
+/** Makes a Service or a NetworkPolicy use the port's name, if it selects one of `workloads` and the port has changed. */
+export function withNamedTargets({ objects }: Observed, workloads: readonly Manifest[], manifest: Manifest): Manifest {
+  if (!isKind(manifest, "Service", "NetworkPolicy")) return manifest;
+  const liveOf = ({ kind, namespace, name }: Manifest) => findIn(objects, kind.kind, namespace, name)?.object;
+  const workload = workloads.find((one) => selects(manifest.object, one.object));
+  const [live, liveWorkload] = [liveOf(manifest), workload && liveOf(workload)];
+  if (workload === undefined || live === undefined || liveWorkload === undefined) return manifest;
+  const [oldPort, newPort] = [namedPortOf(liveWorkload), namedPortOf(workload.object)];
+  if (oldPort === undefined || newPort === undefined) return manifest;
+
+  const key = isKind(manifest, "Service") ? "targetPort" : "port";
+  const targets = (object: AnyObject, port: unknown) => tcpPortEntries(object).some((one) => one[key] === port);
+  // If the old port stays in use, the new port does not replace it.
+  if (oldPort !== newPort && targets(manifest.object, oldPort)) return manifest;
+  const pods = objects.filter((one) => isKind(one, "Pod") && isActive(one) && selects(live, one.object));
+  const canSwitch = targets(live, oldPort) && pods.every(({ object }) => namedPortOf(object) !== undefined);
+  if (!targets(live, imagePortName) && !(oldPort !== newPort && canSwitch)) return manifest;
+
+  const object = structuredClone(manifest.object);
+  for (const entry of tcpPortEntries(object))
+    if (entry[key] === newPort) Object.assign(entry, { [key]: imagePortName });
+  return { ...manifest, object };
+}
+
+/** The TCP ports of a Service, or of a NetworkPolicy's ingress rules. */
+const tcpPortEntries = (object: AnyObject) =>
+  [object.spec, ...listAt(object, "spec", "ingress")]
+    .flatMap((one) => listAt(one, "ports"))
+    .filter(isRecord)
+    .filter(isTcp);
