@@ -21,7 +21,8 @@ import type { StoredSource } from "./stored_source.ts";
 /**
  * Returns the trial for a commit that is about to be applied, or undefined if no workload changes. If the previous
  * commit is not running successfully, its trial continues, so that the fallback is still a release that worked. An
- * open trial also continues if no workload changes, because its pods can still fail.
+ * open trial also continues if no workload changes, because its pods can still fail. Otherwise the new
+ * trial also watches the open trial's workloads.
  */
 export async function nextTrial(
   attempt: Attempt,
@@ -32,14 +33,18 @@ export async function nextTrial(
   if (id === undefined) return undefined;
   const { trial, rollouts, unfinished, applied, deployment } = status;
   const releases = await visibleReleases(attempt, id);
-  const isUnsettled = (rollouts ?? unfinished ?? applied?.error) !== undefined;
+  const applyError = applied?.error?.reason === "RolledBack" ? undefined : applied?.error;
+  const isUnsettled = (rollouts ?? unfinished ?? applyError) !== undefined;
   const workloads = watchedWorkloads([], changes);
   const continuesTrial = isUnsettled || workloads.length === 0;
-  if (trial !== undefined && continuesTrial && equalJson(deployment, id) && releases[0]?.source === name) {
+  const isOpen = trial !== undefined && equalJson(deployment, id) && releases[0]?.source === name;
+  const candidates = isOpen ? [trial.interrupted, continuesTrial ? undefined : trial] : [];
+  const interrupted = await firstResumable(attempt, id, candidates, releases, trial?.workloads ?? []);
+  if (isOpen && continuesTrial) {
     // Check for a migration now, because the check inspects the pods that the new commit is about to replace.
     const migration = await findMigration(attempt, id, trial, releases);
     const { startedAt, fallback } = trial;
-    return { startedAt, fallback, migration, workloads: watchedWorkloads(trial.workloads, changes) };
+    return { startedAt, fallback, migration, interrupted, workloads: watchedWorkloads(trial.workloads, changes) };
   }
   // Do not fall back past a failed release or an unrecorded apply, because either may have migrated data.
   const isRecorded = applied === undefined || applied.hasRelease === true;
@@ -47,7 +52,30 @@ export async function nextTrial(
   if (workloads.length === 0) return undefined;
   // A tag can have moved since that release. Check now, because the commit replaces these pods.
   const migration = fallback && newImageOnVolume(workloads, fallback, (await listEvidence(attempt, id)).objects);
-  return { startedAt: rfc3339(attempt.clock.now()), fallback: fallback?.number, migration, workloads };
+  return {
+    startedAt: rfc3339(attempt.clock.now()),
+    fallback: fallback?.number,
+    migration,
+    interrupted,
+    workloads: watchedWorkloads(interrupted?.workloads ?? [], changes),
+  };
+}
+
+/** Returns the first of the trials that could still end in a rollback, extended to all watched workloads. */
+async function firstResumable(
+  attempt: Attempt,
+  id: DeploymentId,
+  trials: readonly (Trial | undefined)[],
+  releases: readonly Release[],
+  workloads: Trial["workloads"],
+): Promise<Trial["interrupted"]> {
+  for (const trial of trials) {
+    if (trial === undefined || !releases.some(({ number }) => number === trial.fallback)) continue;
+    const { startedAt, fallback } = trial;
+    if ((await findMigration(attempt, id, { ...trial, workloads }, releases)) === undefined)
+      return { startedAt, fallback, workloads };
+  }
+  return undefined;
 }
 
 /** Sets the outcome of the releases that the source has made during the trial. */
@@ -60,7 +88,8 @@ export async function markTrialReleases(
   if (deployment === undefined || trial === undefined) return;
   const isAffected = ({ source, restores, at, commit }: Release, isCurrent: boolean) =>
     source === name &&
-    restores === undefined &&
+    // A rollback counts only if it has restored a release that was on trial itself.
+    (restores === undefined || restores > (trial.fallback ?? restores)) &&
     at >= trial.startedAt &&
     (outcome === "failed" || (isCurrent && commit?.id === applied?.commit.id));
   const mark = (releases: readonly Release[]) =>

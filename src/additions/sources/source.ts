@@ -204,13 +204,18 @@ export type AwaitedJob = z.infer<typeof AwaitedJob>;
  * The period in which a new commit's workloads are monitored for failure (see trial.ts). If the workloads never start
  * running, the trial continues into the next commit.
  */
-const Trial = z.object({
+const OpenTrial = z.object({
   startedAt: z.string(),
   /** The number of the previous release, which a rollback restores. */
   fallback: z.number().optional(),
   workloads: z.array(SourceObject),
   /** Describes a change that may have migrated the data. Once it is set, the trial cannot end in a rollback. */
   migration: z.string().optional(),
+});
+
+const Trial = OpenTrial.extend({
+  /** The trial that the fallback release had not finished when it was replaced. A rollback resumes it. */
+  interrupted: OpenTrial.optional(),
   /**
    * True if the workloads run, but the apply had other errors. The trial is kept only so that the next commit can
    * continue it.

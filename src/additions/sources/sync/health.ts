@@ -78,7 +78,8 @@ export async function checkTrial(
   if (failure !== undefined && failure.notRolledBack === undefined && definition.spec.autoRollback)
     return rollBackTrial(state, source, attempt, trial, failure);
   if (verdict !== "passed") return;
-  if (applied.error !== undefined) return state.update({ trial: { ...trial, hasPassed: true } });
+  if (applied.error !== undefined && applied.error.reason !== "RolledBack")
+    return state.update({ trial: { ...trial, hasPassed: true } });
   if (failure !== undefined) {
     await measureDrift(state, source, attempt, workloads);
     if (matchesAppliedCommit(state.status))
@@ -122,7 +123,7 @@ async function rollBackTrial(
   if (state.failure === undefined || state.failure === applied.error) state.failure = error;
   state.appliedCommit = undefined;
   state.update({
-    trial: undefined,
+    trial: trial.interrupted,
     rollouts: undefined,
     drift: [],
     objects: inventoryAfterRollback(objects, changes, result.record?.objects ?? []),

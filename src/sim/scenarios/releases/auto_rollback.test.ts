@@ -197,3 +197,46 @@ for (const isRecorded of [true, false])
       );
     },
   );
+
+for (const changed of ["the same", "another"])
+  scenario(`a commit that crashes late is rolled back after a push that changes ${changed} service`, async (shop) => {
+    const files = (web: string, api: string, more = {}) =>
+      composeFile(withLevel("web", web, more), withLevel("api", api));
+    const lateCrash = { command: "sim sleep 25000 exit 1" };
+    await addSource(shop, files("1", "1"));
+    for (const commit of [files("2", "1", lateCrash), files(changed === "another" ? "2" : "3", "2", lateCrash)]) {
+      await shop.cluster.push("shop", commit);
+      await shop.must("source sync shop");
+    }
+    await shop.cluster.sleep(240_000);
+    expect(await shop.levels()).toEqual({ web: "1", api: "1" });
+    expect(await shop.outcomes()).toEqual(["5 deployed", "4 failed", "3 failed", "2 failed", "1 deployed"]);
+  });
+
+scenario(
+  "the old pod keeps its published port and its route if a commit changes the container port",
+  async (shop, cluster) => {
+    const web = (port: number, more = {}) => {
+      const labels = { caddy: "http://shop.test", "caddy.reverse_proxy": `{{upstreams ${port}}}` };
+      return composeFile(withLevel("web", String(port), { ports: [`8080:${port}`], labels, ...more }));
+    };
+    const servedPorts = () =>
+      [{ port: 8080, address: "node" } as const, { host: "shop.test" }].flatMap((endpoint) => [
+        ...new Set(cluster.backendsOf(endpoint).map(({ port }) => port)),
+      ]);
+    await addSource(shop, web(2000));
+    await cluster.push("shop", web(3000));
+    await shop.must("source sync shop");
+    await cluster.push("shop", web(4000, crash));
+    await shop.run("source sync shop --timeout 20s");
+    expect(servedPorts()).toEqual([3000, 3000]);
+    expect(await shop.must("get networkpolicy web-networks -n shop -o jsonpath={..port}")).toBe("image-port");
+    await cluster.sleep(130_000);
+    expect([servedPorts(), (await shop.source("shop")).status.trial]).toEqual([[3000, 3000], undefined]);
+    await cluster.push("shop", web(4000));
+    await shop.must("source sync shop");
+    await cluster.sleep(5000);
+    expect([servedPorts(), (await shop.source("shop")).state]).toEqual([[4000, 4000], "Synced"]);
+    expect(await shop.must("compose -p shop ps")).toContain("8080->4000");
+  },
+);
