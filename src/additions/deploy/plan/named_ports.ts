@@ -31,7 +31,7 @@ export function withNamedPort(workload: Manifest, ports: readonly unknown[]): Ma
   return { ...workload, object };
 }
 
-/** Makes a Service or a NetworkPolicy use the port's name, if it selects one of `workloads` and the port has changed. */
+/** Makes a Service or a NetworkPolicy of one of `workloads` use the port's name, if the port has changed. */
 export function withNamedTargets({ objects }: Observed, workloads: readonly Manifest[], manifest: Manifest): Manifest {
   if (!isKind(manifest, "Service", "NetworkPolicy")) return manifest;
   const liveOf = ({ kind, namespace, name }: Manifest) => findIn(objects, kind.kind, namespace, name)?.object;
