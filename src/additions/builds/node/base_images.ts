@@ -11,7 +11,7 @@ const imageMentionPattern =
 /** Returns the words that may be image references. This is a text search, not a parser, so it can miss one. */
 export function imageMentions({ dockerfile, args, contexts }: BuildSpec): string[] {
   const words = [
-    ...[...dockerfile.matchAll(imageMentionPattern)].map(([, word = ""]) => word),
+    ...[...dockerfile.replace(/^\uFEFF/, "").matchAll(imageMentionPattern)].map(([, word = ""]) => word),
     ...contexts.flatMap(({ image }) => image ?? []),
     ...Object.values(args),
   ];
