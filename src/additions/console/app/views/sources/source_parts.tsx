@@ -39,14 +39,17 @@ export function useRollback({ namespace, status }: Source): Release | undefined 
   return current?.restores === undefined ? undefined : current;
 }
 
+export function DeployedCommit({ source }: { readonly source: Source }) {
+  const commit = (useRollback(source) ?? source.status.applied)?.commit;
+  return commit ? <CommitLine commit={commit} /> : null;
+}
+
 /** One line with a Git source's name, state and deployed commit. */
 export function SourceLine({ source }: { readonly source: Source }) {
-  const { name, spec, status } = source;
-  const commit = (useRollback(source) ?? status.applied)?.commit;
+  const { name, spec } = source;
   return (
     <p class="source-commit">
-      <a href={linkTo("sources", name)}>{name}</a> <StateBadge source={source} />{" "}
-      {commit && <CommitLine commit={commit} />}
+      <a href={linkTo("sources", name)}>{name}</a> <StateBadge source={source} /> <DeployedCommit source={source} />
       <small>{`${spec.url} ${spec.ref}`}</small>
     </p>
   );

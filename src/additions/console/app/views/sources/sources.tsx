@@ -5,12 +5,19 @@ import { Empty, Icon, PageHeader } from "../../ui/index.ts";
 import type { ViewProps } from "../../view_props.ts";
 import { sourcePath } from "./source_api.ts";
 import { SourcePage } from "./source_page.tsx";
-import { ago, CommitLine, StateBadge } from "./source_parts.tsx";
+import { ago, CommitLine, DeployedCommit, StateBadge } from "./source_parts.tsx";
 import { strings } from "./strings.ts";
 
 export function Sources(props: ViewProps) {
   const [name] = props.rest;
   return name ? <SourcePage key={name} {...props} /> : <SourceList {...props} />;
+}
+
+/** Watches the releases only of a paused source, because a manual rollback pauses the source. */
+function ListedCommit({ source }: { readonly source: Source }) {
+  const { applied } = source.status;
+  if (applied === undefined) return <>{strings.nothingApplied}</>;
+  return source.state === "Paused" ? <DeployedCommit source={source} /> : <CommitLine commit={applied.commit} />;
 }
 
 function SourceList({ namespace, nowMs }: ViewProps) {
@@ -39,8 +46,9 @@ function SourceList({ namespace, nowMs }: ViewProps) {
         <table class="sources">
           <TableHead names={Object.values(columns)} />
           <tbody>
-            {sources.map(
-              ({ name, namespace, spec, state, revision, status, status: { applied, error }, checkedAt }) => (
+            {sources.map((source) => {
+              const { name, namespace, spec, state, status, checkedAt } = source;
+              return (
                 <tr key={name}>
                   <td>
                     <div>
@@ -49,19 +57,19 @@ function SourceList({ namespace, nowMs }: ViewProps) {
                     </div>
                   </td>
                   <td data-name={columns.state}>
-                    <StateBadge source={{ state, revision, status }} />
+                    <StateBadge source={source} />
                   </td>
                   <td data-name={columns.commit}>
                     <div>
-                      {applied === undefined ? strings.nothingApplied : <CommitLine commit={applied.commit} />}
-                      {state === "Failed" && <small class="source-error">{error?.message.split("\n")[0]}</small>}
+                      <ListedCommit source={source} />
+                      {state === "Failed" && <small class="source-error">{status.error?.message.split("\n")[0]}</small>}
                     </div>
                   </td>
                   <td data-name={columns.namespace}>{namespace}</td>
                   <td data-name={columns.checked}>{ago(checkedAt, nowMs)}</td>
                 </tr>
-              ),
-            )}
+              );
+            })}
           </tbody>
         </table>
       )}
