@@ -1,6 +1,6 @@
 /**
  * The flags of `wherry deploy` that later commands reuse. They are stored in a Secret that is one of the project's
- * objects, so a rollback restores them together with the services.
+ * objects, so a rollback restores them together with the services. A deploy in the console updates them.
  */
 import { z } from "zod";
 import { type RestClient, resourcePath } from "../../client/rest/api_connection.ts";
@@ -36,6 +36,8 @@ const settingsLabel = "wherry.io/settings";
 const settingsKey = "settings.json";
 const secretName = (project: string) => `wherry-settings-${objectName(project)}`;
 
+export const settingsPath = ({ name, namespace }: ProjectName) => resourcePath(secretKind, namespace, secretName(name));
+
 export const settingsSecret = (project: string, settings: SavedSettings): ComposedObject => ({
   apiVersion: "v1",
   kind: "Secret",
@@ -44,7 +46,8 @@ export const settingsSecret = (project: string, settings: SavedSettings): Compos
   data: { [settingsKey]: Buffer.from(JSON.stringify(SavedSettings.parse(settings))).toString("base64") },
 });
 
-function settingsIn(secret: unknown): SavedSettings | undefined {
+/** Returns undefined if the Secret is missing or damaged. */
+export function settingsIn(secret: unknown): SavedSettings | undefined {
   try {
     const json = Buffer.from(String(fieldOf(secret, "data", settingsKey)), "base64").toString();
     return SavedSettings.parse(JSON.parse(json));
@@ -53,9 +56,9 @@ function settingsIn(secret: unknown): SavedSettings | undefined {
   }
 }
 
-/** Returns undefined if `wherry deploy` has not deployed the project, or if the user may not read Secrets. */
+/** Returns undefined if the project has no saved settings, or if the user may not read Secrets. */
 export async function readSettings(api: RestClient, { name, namespace }: ProjectName) {
-  const secret = await findObject(api, resourcePath(secretKind, namespace, secretName(name))).catch(undefinedIfHidden);
+  const secret = await findObject(api, settingsPath({ name, namespace })).catch(undefinedIfHidden);
   if (secret === undefined) return settingsOfLastRelease(api, { name, namespace }).catch(undefinedIfHidden);
   const settings = settingsIn(secret);
   if (settings !== undefined) return settings;

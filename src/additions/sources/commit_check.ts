@@ -82,7 +82,7 @@ export function unrecordedOwnerHazards(bundle: Bundle, others: readonly StoredSo
 }
 
 /**
- * Returns a hazard if a new source lacks settings that `wherry deploy` has saved for its project. They are not copied,
+ * Returns a hazard if a new source lacks settings that are saved for its project. They are not copied,
  * because any editor of the namespace can change them, and the source may have more rights than an editor.
  */
 export function droppedSettingsHazards(
@@ -103,6 +103,6 @@ export function droppedSettingsHazards(
     .join(", ")
     .replace(/\p{Cc}/gu, "")
     .slice(0, 1000);
-  const message = `${project} would lose these settings of wherry deploy: ${list}`;
+  const message = `${project} would lose these saved settings: ${list}`;
   return [{ id: `blank:settings:${project}`, kind: "blank", message, remedy: "Give the source the same settings" }];
 }

@@ -76,7 +76,9 @@ async function checkNameIsUnambiguous(cli: Cli, target: Target, directory: strin
   // The planner rejects a change to the app of a Git source, with better advice.
   const record = await readRecord(api, { type: "compose", name, namespace });
   if (record?.owner.type === "source" || !(await projectExists(cli, target))) return;
-  const origin = saved === undefined ? "with another command" : `from ${printableLines(saved.directories.join(", "))}`;
+  const origin = saved?.directories.length
+    ? `from ${printableLines(saved.directories.join(", "))}`
+    : "with another command";
   throw new Error(
     `nothing was changed, because an app named ${name} was deployed ${origin}. If this is the same app, add --name ${name} once. Otherwise choose another name with --name`,
   );

@@ -75,7 +75,7 @@ async function planWith(cli: Cli, target: DefinedTarget, images: BuiltImages | u
   return { ...plan, bundle: { ...plan.bundle, overlapsVersions: true } };
 }
 
-/** The console and Git sources keep an app's domain and variables outside the saved settings. */
+/** Git sources keep an app's domain and variables outside the saved settings. */
 async function checkNothingIsDropped(cli: Cli, target: DefinedTarget, request: DeployRequest, { changes }: Preview) {
   const { name, namespace, definition } = target;
   const { host, variables = {}, isDockerfileApp } = definition.settings ?? {};

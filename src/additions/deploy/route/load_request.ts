@@ -14,6 +14,7 @@ import type { DeployRequest } from "./protocol.ts";
 import { inputOf } from "./request.ts";
 import { type SavedName, savedBuilds, savedObjects } from "./saved_files.ts";
 import { seededRandom } from "./seed.ts";
+import { withSettings } from "./shared_settings.ts";
 import { type BuildPlan, planBuilds } from "./uploaded_builds.ts";
 
 export interface LoadOptions {
@@ -56,7 +57,8 @@ export async function loadRequest(
     const { read, generated } = await readWithGenerated(api, seededRandom(seed), reader, variables, namespace);
     const resolved = await resolveRequest(api, read, request);
     const bundle = read.isDockerfileApp ? await withExpectedVariables(api, resolved.bundle) : resolved.bundle;
-    return { ...resolved, bundle: { ...bundle, generated }, builds: read.builds ?? [] };
+    const complete = await withSettings(api, { ...bundle, generated }, read, request);
+    return { ...resolved, bundle: complete, builds: read.builds ?? [] };
   };
   const bundleWith = async (images: BuiltImages) => (await load(images)).bundle;
   const { bundle, builds, saved, previous } = await load();

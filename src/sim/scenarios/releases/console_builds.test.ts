@@ -1,7 +1,7 @@
 /** Tests how the deploy route, which the console uses, builds uploaded files. */
 import { expect } from "bun:test";
 import { type DeployRequest, deployPath, type PreviewResponse } from "../../../additions/deploy/route/protocol.ts";
-import { checkout, type Shop, scenario } from "../shop.test_support.ts";
+import { checkout, composeFile, type Shop, scenario, service } from "../shop.test_support.ts";
 
 const app = (step: string, level = "1"): DeployRequest => ({
   name: "shop",
@@ -97,4 +97,24 @@ scenario("a pasted Dockerfile drops a variable of the running app only if that i
   expect(await deploy(shop, request)).toContain('"id":"blank:web:LEVEL"');
   expect(await deploy(shop, { ...request, allow: ["blank:web:LEVEL"] })).toContain(succeeded);
   expect((await preview(shop, request)).preview?.hazards).toEqual([]);
+});
+
+scenario("wherry deploy keeps the domain and the variables that the console has changed", async (shop, cluster) => {
+  await cluster.checkOut(checkout, { Dockerfile: app("").files[0]?.text ?? "" });
+  await shop.must("deploy --name shop -e LEVEL=1");
+  expect(await deploy(shop, { ...app("", "2"), host: "new.example.com" })).toContain(succeeded);
+  await shop.must("deploy --name shop");
+  expect(await shop.levels()).toEqual({ web: "2" });
+  expect(await shop.must("get ingress -n shop")).toContain("new.example.com");
+});
+
+scenario("neither compose up nor a new source silently drops the console's domain", async (shop, cluster) => {
+  const files = composeFile(service("web", { expose: [80] }));
+  const request = { files: [{ path: "compose.yaml", text: files["compose.yaml"] }], host: "shop.example.com" };
+  expect(await deploy(shop, request)).toContain(succeeded);
+  await cluster.checkOut(checkout, files);
+  await shop.must("compose up -d");
+  expect(await shop.must("get ingress -n shop")).toContain("shop.example.com");
+  const outcome = await shop.must(`source add ${await cluster.push("app", files)}`).catch(String);
+  expect(outcome).toContain("blank:settings:shop");
 });
