@@ -4,7 +4,7 @@ import { ComposeError } from "./compose_error.ts";
 import type { Context, Domain } from "./context.ts";
 import { isLoopback } from "./ports.ts";
 import { isHost } from "./routes.ts";
-import type { ServiceSpec } from "./service_spec.ts";
+import { isAwaitedStep, type ServiceSpec } from "./service_spec.ts";
 
 export interface DomainOptions {
   /** "HOSTNAME", or "SERVICE=HOSTNAME" to choose the service. */
@@ -61,8 +61,9 @@ function webService(specs: Services["specs"], host: string): string {
     // A built service may declare its port only in its Dockerfile.
     return ports.length === 0 ? spec.build !== undefined : ports.some((port) => !databasePorts.includes(port));
   };
-  const likely = [...specs].flatMap(([service, spec]) => (mayServeHttp(spec) ? service : []));
-  const candidates = likely.length > 0 ? likely : [...specs.keys()];
+  const servers = [...specs].filter(([service]) => !isAwaitedStep(specs, service));
+  const likely = servers.flatMap(([service, spec]) => (mayServeHttp(spec) ? service : []));
+  const candidates = likely.length > 0 ? likely : servers.map(([service]) => service);
   const [first] = candidates;
   if (first !== undefined && candidates.length === 1) return first;
   throw new ComposeError(

@@ -232,3 +232,7 @@ export function readService(name: string, service: Tree, warn: (text: string) =>
   if (issue?.input === undefined) throw new ComposeError(`${fieldPath} is missing`);
   throw new ComposeError(`${fieldPath} cannot be ${JSON.stringify(issue.input)}: ${issue.message}`);
 }
+
+/** Whether another service waits for `service` to complete, as for a migration. */
+export const isAwaitedStep = (specs: ReadonlyMap<string, ServiceSpec>, service: string): boolean =>
+  [...specs.values()].some(({ depends_on: needs }) => needs?.[service]?.condition === "service_completed_successfully");

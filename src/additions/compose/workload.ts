@@ -15,7 +15,7 @@ import { membersOf, ownerOf } from "./pod_groups.ts";
 import { podSettings } from "./pod_settings.ts";
 import { hasHostIp, portsOf } from "./ports.ts";
 import type { ProjectFiles } from "./project.ts";
-import type { ServiceSpec } from "./service_spec.ts";
+import { isAwaitedStep, type ServiceSpec } from "./service_spec.ts";
 import { PodVolumes } from "./volumes/collected.ts";
 import { mountsOf } from "./volumes/container_mounts.ts";
 import { cleanPath } from "./volumes/identity.ts";
@@ -226,9 +226,7 @@ function annotationsOf(labels: Readonly<Record<string, string | null>> | undefin
 function runsToCompletion({ specs }: Context, service: string, { restart, deploy }: ServiceSpec): boolean {
   if (deploy?.mode?.endsWith("-job") === true || deploy?.restart_policy?.condition === "none") return true;
   if (restart === "no" || restart === "false") return true;
-  return [...specs.values()].some(
-    ({ depends_on: needs }) => needs?.[service]?.condition === "service_completed_successfully",
-  );
+  return isAwaitedStep(specs, service);
 }
 
 function placement({ note }: Context, service: string, { deploy }: ServiceSpec): Record<string, string> {

@@ -129,6 +129,11 @@ describe("a domain", () => {
     expect(objects.find(({ object }) => object.kind === "Ingress")?.object.spec).toMatchObject({ rules: [{ host }] });
   });
 
+  test("does not go to a migration step", async () => {
+    const web = { build: ".", depends_on: { migrate: { condition: "service_completed_successfully" } } };
+    expect((await read(project({ db, migrate: { build: "." }, web }), { host })).domain?.service).toBe("web");
+  });
+
   test("must name its service if several could be meant", async () => {
     const files = project({ admin: { image: "adminer", ports: ["8080:8080"] }, web: { build: "." } });
     expect((await read(files, { host })).problem).toContain("any of the services admin, web");
