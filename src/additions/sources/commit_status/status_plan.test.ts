@@ -19,6 +19,11 @@ test.each<[string, object[], string]>([
   ],
   ["unchecked workloads are pending", [failed("Forbidden")], "a pending"],
   ["a later outage does not change a success", [{}, failed("Degraded", "a")], "a success"],
+  [
+    "a Job that fails late changes a success",
+    [{}, { rollouts: [{ object: { ...object, kind: "Job" }, message: "", isFailing: true, isFinal: true }] }],
+    "a failure",
+  ],
   ["a commit that recovers succeeds", [failed("Degraded", "a"), {}], "a success"],
   ["a rejected commit does not supersede the running one", [trial, failed("Invalid", "b")], "a success, b failure"],
   ["an unreachable repository supersedes nothing", [waiting, failed("Unreachable")], "a success, b pending"],

@@ -36,8 +36,10 @@ function appliedStatus({ status, pausedBy }: SourceState, before: Statuses): Com
   const commit = applied.commit.id;
   if (applied.error !== undefined) return { commit, ...outcomeOfFailure(applied.error) };
   const previous = before.find((one) => one.commit === commit);
-  // A status describes the deployment. A later outage, such as a failed node, does not change it.
-  if (previous?.state === "success" && trial === undefined) return previous;
+  // A status describes the deployment. A later outage, such as a failed node, does not change it. A Job, such
+  // as a slow migration, is a part of the deployment even if it ends after the trial.
+  const hasFailedJob = rollouts.some(({ object, isFinal }) => object.kind === "Job" && isFinal);
+  if (previous?.state === "success" && trial === undefined && !hasFailedJob) return previous;
   if (error?.commit?.id === commit) return { commit, ...outcomeOfFailure(error) };
   if (trial?.failure !== undefined || rollouts.some(({ isFailing }) => isFailing))
     return { commit, ...outcomeOfFailure({ reason: "Degraded", message: "" }) };
