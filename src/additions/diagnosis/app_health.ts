@@ -91,7 +91,7 @@ export function appHealth(input: HealthInput): Health {
   const worstPod = failingPods.find((pod) => !hasFailed(pod)) ?? failingPods[0];
   const stallReason = rollout?.state === "stalled" ? rollout.reason : undefined;
   const cause = worstPod === undefined ? stallReason : podProblem(worstPod);
-  const podsReason = `${ready} of ${wanted} pods ready${cause === undefined ? "" : `: ${cause}`}`;
+  const podsReason = `${readinessText({ ready, wanted, rollout, failingPods })}${cause === undefined ? "" : `: ${cause}`}`;
   if (lastJob?.failure !== undefined) return healthOf("failed", lastJob.failure);
   if (isBatch && worstPod !== undefined)
     return healthOf(kind === "Pod" && hasFailed(worstPod) ? "failed" : "degraded", podProblem(worstPod));
@@ -125,6 +125,13 @@ export function appHealth(input: HealthInput): Health {
   const partialOutage = problems.find(({ impact }) => impact === "degraded");
   if (partialOutage !== undefined) return healthOf("degraded", partialOutage.cause.summary);
   return healthOf(ready < wanted || unhealthy.length > 0 || problems.length > 0 ? "starting" : "healthy");
+}
+
+/** Omits the number of ready pods if the previous version's pods make up that number while a new pod fails. */
+export function readinessText(health: Pick<Health, "ready" | "wanted" | "rollout" | "failingPods">): string {
+  const { ready, wanted, rollout, failingPods } = health;
+  const countsOldPods = rollout !== undefined && ready >= wanted && failingPods.length > 0;
+  return countsOldPods ? "a pod is failing during the rollout" : `${ready} of ${wanted} pods ready`;
 }
 
 function reachabilityProblems(input: Reachability): Problem[] {

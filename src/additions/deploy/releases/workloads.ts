@@ -101,18 +101,12 @@ export function rolloutsOf(
     if (rollout?.state === "stalled") return [{ object, isFailing: true, message: rollout.reason }];
     if (health !== undefined && isBroken(health, nowMs)) {
       const isFailing = health.state === "failed" || !isWithinGrace(appliedAt, nowMs, startupGraceMs);
-      return [{ object, isFailing, message: problemOf(health), ...(health.state === "failed" && { isFinal: true }) }];
+      return [{ object, isFailing, message: health.reason ?? "", ...(health.state === "failed" && { isFinal: true }) }];
     }
     if (rollout?.state === "progressing") return [{ object, isFailing: false, message: rollout.reason }];
     const isStarting = health?.state === "starting" && health.ready < health.wanted;
     return isStarting ? [{ object, isFailing: false, message: "its pods are starting" }] : [];
   });
-}
-
-/** Omits the number of ready pods while the previous version's pods make up that number. */
-function problemOf({ reason = "", rollout, ready, wanted }: Health): string {
-  if (rollout === undefined || ready < wanted) return reason;
-  return reason.replace(`${ready} of ${wanted} pods ready`, "a pod is failing during the rollout");
 }
 
 const exitedServerMessage = 'it has a port, but has exited with 0. If it is a one-shot step, set restart: "no"';

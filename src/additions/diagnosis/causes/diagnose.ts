@@ -1,6 +1,6 @@
 import type { Pod } from "../../../kinds/core/pod.ts";
 import type { Observed } from "../../../kinds/kind.ts";
-import { appHealth, type Health } from "../app_health.ts";
+import { appHealth, type Health, readinessText } from "../app_health.ts";
 import { command } from "../command_text.ts";
 import type { Cause, Diagnosis } from "../diagnosis.ts";
 import { hasProblem } from "../diagnosis.ts";
@@ -97,10 +97,11 @@ function healthOf(observation: Observation): Health | undefined {
   return appHealth({ ...observation, kind: (ownWorkload ?? subject).kind, createdAt, replicas, rollout });
 }
 
-function appState({ state, ready, wanted }: Health, kind: string): string {
+function appState(health: Health, kind: string): string {
+  const { state, wanted } = health;
   if (state === "stopped" && kind !== "CronJob") return "0 of 0 pods ready (stopped)";
   const hasNoPods = wanted === 0 && (state === "completed" || state === "failed");
-  return hasNoPods ? state : `${ready} of ${wanted} pods ready`;
+  return hasNoPods ? state : readinessText(health);
 }
 
 /** Whether the pod's node is unreachable, in which case the pod's status is stale. */
