@@ -16,7 +16,7 @@ import { missingRight } from "./failure_text.ts";
 import { deleteObject } from "./objects.ts";
 import { generatedValues, withGenerated } from "./read/generated.ts";
 import type { ReadResult, Variable } from "./read/input.ts";
-import { readRecord } from "./record/store.ts";
+import { readRecord, undefinedIfHidden } from "./record/store.ts";
 import { generatedValuesLabel, generatedValuesSecret } from "./route/protocol.ts";
 
 type Values = Readonly<Record<string, string>>;
@@ -49,6 +49,12 @@ async function findSecret(api: RestClient, project: ProjectName): Promise<AnyObj
 function valuesOf(secret: AnyObject | undefined): Values {
   const entries = Object.entries(isRecord(secret?.data) ? secret.data : {});
   return Object.fromEntries(entries.map(([name, value]) => [name, Buffer.from(String(value), "base64").toString()]));
+}
+
+/** Returns no values if the caller may not read the Secret. */
+export async function storedValues(api: RestClient, project: ProjectName): Promise<Values> {
+  const { namespace, name } = secretOf(project);
+  return valuesOf(await findObject(api, resourcePath(secretKind, namespace, name)).catch(undefinedIfHidden));
 }
 
 /**

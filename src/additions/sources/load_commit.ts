@@ -166,7 +166,7 @@ export function withoutSecrets(text: string, { variables }: Pick<Draft, "variabl
     .reduce((rest, [name, value]) => rest.replaceAll(value, () => `\${${name}}`), text);
 }
 
-export function failureOf(error: unknown, draft: Draft, commit?: Commit): Failure {
+export function failureOf(error: unknown, draft: Pick<Draft, "variables">, commit?: Commit): Failure {
   const fallbackReason = isForbidden(error) ? "Forbidden" : error instanceof DeployError ? "Invalid" : "ApplyFailed";
   const reason = error instanceof SourceError ? error.reason : fallbackReason;
   const failure = { reason, message: withoutSecrets(describeError(error), draft).slice(0, 4000), commit };

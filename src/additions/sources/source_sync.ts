@@ -139,7 +139,7 @@ export class SourceSync {
   }
 
   async #run(source: StoredSource, signal: AbortSignal, work: () => Promise<void>): Promise<void> {
-    const { definition, revision } = source;
+    const { revision } = source;
     let error: Failure | undefined;
     try {
       await authorizeSource(this.#state.context, source).catch(async (cause: unknown) => {
@@ -148,7 +148,7 @@ export class SourceSync {
       });
       await work();
     } catch (cause) {
-      error = failureOf(cause, definition);
+      error = failureOf(cause, this.#state.secretsOf(source));
       const failures = vanishedFailures(this.#state.status.rollouts, []);
       this.#state.update({ rollouts: failures.length === 0 ? undefined : failures, isDriftUnknown: true });
     }
@@ -182,7 +182,7 @@ export class SourceSync {
         );
       return this.#state.status.applied?.error;
     } catch (cause) {
-      return failureOf(cause, source.definition, commit);
+      return failureOf(cause, this.#state.secretsOf(source), commit);
     }
   }
 }

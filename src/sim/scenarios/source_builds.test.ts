@@ -148,6 +148,25 @@ scenario("a commit that crashes is rolled back while the next one builds", async
   expect([await shop.levels(), cluster.node.builder.hasBuilder]).toEqual([{ web: "1" }, true]);
 });
 
+scenario("the reports of a crash count no old pod, and hide a generated password", async (shop, cluster) => {
+  const environment = { DATABASE_URL: "postgres://shop:$SERVICE_PASSWORD_DB@db" };
+  const push = (...steps: string[]) =>
+    cluster.push("shop", {
+      Dockerfile: dockerfile(1, ...steps),
+      ...composeFile(service("web", { build: ".", expose: [3000], environment })),
+    });
+  await shop.must(`source add ${await push()} --interval 5s`);
+  const password = atob(await shop.must("get secret wherry-generated-shop -n shop -o jsonpath={.data.*}"));
+  const url = await push(`CMD sim print rejected-${password} exit 1`);
+  await cluster.sleep(40_000);
+  for (const command of ["status", "why web -n shop"])
+    expect((await shop.run(command)).stdout).toMatch(/(degraded|in shop): a pod is failing during the rollout/);
+  cluster.git.remove(url);
+  await cluster.restartServer();
+  await cluster.sleep(60_000);
+  expect((await shop.source("shop")).status.applied?.error?.logLines).toEqual(["rejected-***"]);
+});
+
 scenario("an approval uses the image that was built before it", async (shop, cluster) => {
   await shop.must(`source add ${await pushApp(shop, 1, "VOLUME /data")}`);
   await pushApp(shop, 2, "VOLUME /other");

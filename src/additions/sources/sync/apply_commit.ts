@@ -112,6 +112,7 @@ export async function applyCommit(
   });
   attempt.signal.throwIfAborted();
   const { changes, notes } = result.preview;
+  const secrets = state.secretsOf(source);
   const retryHint = `To try again, run: wherry source sync ${name}`;
   const failure = new SourceError("ApplyFailed", [...result.errors, retryHint].join("\n"));
   const at = rfc3339(clock.now());
@@ -125,12 +126,12 @@ export async function applyCommit(
     rollouts: undefined,
     awaitedJobs: expiringJobs(bundle, changes, result.record?.objects ?? [], state.status.awaitedJobs),
     removed: driftOf(name, bundle, changes, []).removed,
-    notes: [...loaded.notes, ...notes].slice(0, 50).map((note) => withoutSecrets(note, definition).slice(0, 1000)),
+    notes: [...loaded.notes, ...notes].slice(0, 50).map((note) => withoutSecrets(note, secrets).slice(0, 1000)),
     applied: {
       commit,
       revision,
       at,
-      error: result.isOk ? undefined : failureOf(failure, definition, commit),
+      error: result.isOk ? undefined : failureOf(failure, secrets, commit),
       // An apply that changes nothing is not a release, so the previous apply decides.
       hasRelease: result.release !== undefined || before === undefined || before.hasRelease,
     },

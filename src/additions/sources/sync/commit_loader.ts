@@ -65,7 +65,7 @@ export class CommitLoader {
     if ("error" in loaded || !loaded.lacksImages || isApplied) return loaded;
     return requireBuildable(this.#state, source, attempt, loaded.bundle).then(
       () => undefined,
-      (error: unknown) => failureOf(error, source.definition, loaded.commit),
+      (error: unknown) => failureOf(error, this.#state.secretsOf(source), loaded.commit),
     );
   }
 

@@ -1,6 +1,7 @@
 /** Checks whether the applied commit of a Git source runs and matches the cluster, and rolls it back if it fails. */
 import { rfc3339 } from "../../../env/clock.ts";
 import { applyBundle } from "../../deploy/apply.ts";
+import { storedValues } from "../../deploy/generated_values.ts";
 import { keyOf, objectReference } from "../../deploy/manifest.ts";
 import { preview } from "../../deploy/preview.ts";
 import { lastLogLines } from "../../deploy/releases/last_log_lines.ts";
@@ -65,10 +66,8 @@ export async function checkTrial(
   const verdict = verdictOf(trial, rollouts, workloads, state.context.clock.now() - Date.parse(applied.at));
   if (typeof verdict === "object" && trial.failure === undefined) {
     const message = `${objectText(verdict.object, definition.namespace)}: ${verdict.message}`;
-    trial = {
-      ...trial,
-      failure: { message, logLines: await lastLogLines(attempt, verdict.object, definition.variables) },
-    };
+    const { variables } = await readSecrets(state, source, attempt);
+    trial = { ...trial, failure: { message, logLines: await lastLogLines(attempt, verdict.object, variables) } };
     await markTrialReleases(attempt, { name, status: state.status }, "failed");
     // Store the failure first, so that the next leader finishes an interrupted rollback.
     state.update({ trial });
@@ -88,6 +87,13 @@ export async function checkTrial(
   state.update({ trial: undefined });
 }
 
+/** Reads the stored values, because a new leader may not have loaded the applied commit. */
+async function readSecrets(state: SyncState, source: StoredSource, { api }: Attempt) {
+  const { deployment } = state.status;
+  if (deployment?.type === "compose") state.addGeneratedValues(await storedValues(api, deployment));
+  return state.secretsOf(source);
+}
+
 async function rollBackTrial(
   state: SyncState,
   source: StoredSource,
@@ -95,13 +101,14 @@ async function rollBackTrial(
   trial: Trial,
   failure: NonNullable<Trial["failure"]>,
 ) {
-  const { name, definition } = source;
+  const { name } = source;
   const { applied, objects, history = [] } = state.status;
   if (applied === undefined) return;
+  const secrets = await readSecrets(state, source, attempt);
   const outcome = await rollBack(attempt, source, state.status, state.previewOptions(source));
   attempt.signal.throwIfAborted();
   if ("obstacle" in outcome) {
-    const notRolledBack = withoutSecrets(outcome.obstacle, definition).slice(0, 1000);
+    const notRolledBack = withoutSecrets(outcome.obstacle, secrets).slice(0, 1000);
     return state.update({
       trial: { ...trial, migration: outcome.migration, failure: { ...failure, notRolledBack } },
     });
@@ -116,7 +123,7 @@ async function rollBackTrial(
     `Data was left as it is. Push a fix, or try the commit again with: wherry source sync ${name}`,
   ].join("\n");
   const error = {
-    ...failureOf(new SourceError("RolledBack", message), definition, applied.commit),
+    ...failureOf(new SourceError("RolledBack", message), secrets, applied.commit),
     logLines: failure.logLines,
   };
   // Keep the error of a newer commit that was rejected.

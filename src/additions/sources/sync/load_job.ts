@@ -89,6 +89,7 @@ export class LoadJob {
   /** Returns the commit with placeholder images if it may not be built. */
   async #load(attempt: Attempt, open: OpenCommit): Promise<LoadedCommit> {
     const unbuilt = await open.convert();
+    this.#state.addGeneratedValues(unbuilt.bundle.generated);
     if (!unbuilt.lacksImages) return unbuilt;
     const [state, { source }, { bundle, commit }] = [this.#state, this, unbuilt];
     const isApplied = state.isApplied(source, commit.id);

@@ -2,11 +2,13 @@
 import { rfc3339 } from "../../../env/clock.ts";
 import { secretKind } from "../../../kinds/core/secret.ts";
 import { canonicalJson } from "../../../lib/json/fields.ts";
+import { generatorOf } from "../../compose/coolify.ts";
 import type { PreviewOptions } from "../../deploy/preview.ts";
+import { withGenerated } from "../../deploy/read/generated.ts";
 import type { StoredBuilds } from "../builds/stored_builds.ts";
 import type { SourceContext } from "../context.ts";
 import { previousObjects } from "../inventory.ts";
-import type { LoadedCommit, RejectedCommit } from "../load_commit.ts";
+import type { Draft, LoadedCommit, RejectedCommit } from "../load_commit.ts";
 import type { Failure, SourceStatus } from "../source.ts";
 import { secretOfSource } from "../source_secrets.ts";
 import { encodeValue, type StoredSource } from "../stored_source.ts";
@@ -34,6 +36,7 @@ export class SyncState {
   hasRecord = false;
   /** The Compose project that was running when an earlier release's objects were adopted. */
   earlierProject: string | undefined;
+  readonly #generatedSecrets: Record<string, string> = {};
   #status: SourceStatus;
   #storedStatusJson: string;
   #storedBuilds: StoredBuilds;
@@ -59,6 +62,16 @@ export class SyncState {
   previewOptions(source: StoredSource): PreviewOptions {
     const previous = previousObjects(this.#status.objects, this.context.others(source));
     return { previous, prunes: source.definition.spec.prune };
+  }
+
+  /** Adds generated passwords and user names to `secretsOf`. Generated domains are not secret. */
+  addGeneratedValues(values: Draft["variables"] = {}): void {
+    for (const [name, value] of Object.entries(values)) if (generatorOf(name)) this.#generatedSecrets[name] = value;
+  }
+
+  /** The values to mask in the status, because its readers may not have the right to read Secrets. */
+  secretsOf({ definition }: StoredSource): Pick<Draft, "variables"> {
+    return { variables: withGenerated(definition.variables, this.#generatedSecrets) };
   }
 
   update(change: Partial<SourceStatus>): void {
