@@ -31,7 +31,10 @@ const ago = (time: string | undefined, nowMs: number) => (time === undefined ? "
 
 /** Counts sources by state, such as "1 waiting, 3 synced". */
 export const sourceCounts = (sources: readonly Source[]): string =>
-  Array.from(Map.groupBy(sources, stateText), ([state, group]) => `${group.length} ${state.toLowerCase()}`).join(", ");
+  Array.from(
+    Map.groupBy(sources, stateText),
+    ([state, group]) => `${group.length} ${state.replace(/(?<=[a-z])[A-Z]/g, " $&").toLowerCase()}`,
+  ).join(", ");
 
 export function sourceTable(sources: readonly Source[], nowMs: number): string {
   const rows = sources.map((source) => [
