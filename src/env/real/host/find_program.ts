@@ -1,5 +1,6 @@
 /** Finds the programs that are installed on this host. */
 import { accessSync, constants } from "node:fs";
+import { homedir } from "node:os";
 
 /** The directories in which packages install Docker's CLI plugins. They are not on the PATH. */
 const dockerPluginDirectories = ["/usr/local/lib", "/usr/local/libexec", "/usr/lib", "/usr/libexec"].map(
@@ -21,4 +22,8 @@ export function findProgram(name: string, otherDirectories: readonly string[] = 
   return directories.map((directory) => `${directory}/${name}`).find(isExecutable);
 }
 
-export const findBuildx = (): string | undefined => findProgram("docker-buildx", dockerPluginDirectories);
+/** Like Docker's CLI, also finds a plugin that was installed by hand in the user's Docker directory. */
+export function findBuildx(): string | undefined {
+  const userPlugins = `${process.env.DOCKER_CONFIG || `${homedir()}/.docker`}/cli-plugins`;
+  return findProgram("docker-buildx", [...dockerPluginDirectories, userPlugins]);
+}
