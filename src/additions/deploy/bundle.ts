@@ -41,6 +41,10 @@ export interface Bundle {
    * A new project keeps this setting for later deploys. "ifNew" does not change an existing project.
    */
   readonly overlapsVersions?: boolean | "ifNew" | undefined;
+  /** The workloads whose running pods are known to listen on their `assumedPort` (see plan/rolling_updates.ts). */
+  readonly listeningWorkloads?: readonly string[] | undefined;
+  /** The hostname that the user gave with `wherry deploy --host`. */
+  readonly domain?: string | undefined;
   /** What manages the deployment, such as a Git source (default: a user who applies it by hand). */
   readonly owner?: Owner | undefined;
   /**

@@ -24,6 +24,7 @@ import { isRecord } from "../../lib/record.ts";
 import type { Cli } from "../cli.ts";
 import { deployContext } from "../deploy_context.ts";
 import { currentImages, markDeployedBuilds, readBuildHistory } from "./builds/history.ts";
+import { findListeningWorkloads } from "./builds/listening.ts";
 import { buildsOf } from "./builds/selection.ts";
 import { localDirectories, projectFiles } from "./files.ts";
 import { checkPreview, reportConfirmed, withHazardHints } from "./hazards.ts";
@@ -87,6 +88,7 @@ export async function planDeployment(
   const bundle = {
     ...composeBundle({ ...composed, objects }, target.namespace, source),
     projectName: target.name,
+    domain: composed.domain?.host,
     notes: [],
     generated: target.definition.generated,
   };
@@ -235,8 +237,9 @@ export async function applyDeployment(
   options: DeployOptions = {},
 ): Promise<ApplyResult> {
   const { allow, awaited, prunes, signal, isQuiet } = options;
-  const { target, bundle } = deployment;
+  const { target } = deployment;
   await checkOwnNamespace(cli, target);
+  const bundle = { ...deployment.bundle, listeningWorkloads: await findListeningWorkloads(cli, deployment) };
   const only = manifestFilter(deployment);
   const recreated = new Set<string>();
   const context = await composeContext(cli, recreated);

@@ -7,12 +7,14 @@ import { removeAndWait } from "../../additions/deploy/objects.ts";
 import type { RemovalRequest } from "../../additions/deploy/plan/plan.ts";
 import { graceProblems } from "../../additions/deploy/plan/run_state.ts";
 import type { Preview } from "../../additions/deploy/preview.ts";
+import { undefinedIfHidden } from "../../additions/deploy/record/store.ts";
 import { isWorkload } from "../../additions/deploy/record/workloads.ts";
 import { applyRemoval, previewRemoval } from "../../additions/deploy/remove.ts";
 import { podKind } from "../../kinds/core/pod.ts";
 import type { Cli } from "../cli.ts";
 import { deployContext } from "../deploy_context.ts";
 import { ExitError } from "../errors.ts";
+import { rememberCurrentImages } from "./builds/history.ts";
 import { type Container, findServices, listOneOffs } from "./containers.ts";
 import { composeContext, convertProject } from "./deployment.ts";
 import { checkPreview, withHazardHints } from "./hazards.ts";
@@ -73,6 +75,7 @@ export async function takeDown(cli: Cli, target: Target, options: DownOptions): 
       else if (isClaim(object)) await reportStep(cli, "Volume", object.name, "would be removed");
     return;
   }
+  await rememberCurrentImages((await cli.session()).api, target).catch(undefinedIfHidden);
   await removeOneOffs(cli, oneOffsToRemove);
   preview = await remove(await composeContext(cli), request, options.graceSeconds);
   await noteKeptVolumes(cli, preview);

@@ -1,5 +1,6 @@
 /** Determines which ports and routes would be opened or closed by applying a Service or an Ingress. Does no I/O. */
 import type { AnyObject } from "../../../client/rest/object.ts";
+import { equalJson } from "../../../lib/json/fields.ts";
 import { fieldOf, isRecord } from "../../../lib/record.ts";
 import { closedTarget, portsOf, routesOf } from "../record/exposure.ts";
 import { listAt } from "../record/workloads.ts";
@@ -22,6 +23,16 @@ export const opensPortOrRoute = (next: AnyObject, live: AnyObject | undefined): 
 
 export const closesPortOrRoute = (next: AnyObject, live: AnyObject): boolean =>
   portsAndRoutes(live).some((one) => !portsAndRoutes(next).includes(one));
+
+/** Whether the only change to the Ingress's rules is that one rule's hostname becomes `domain`. */
+export function onlyRenamesHost(next: AnyObject, live: AnyObject, domain: string | undefined): boolean {
+  const rulesOnlyIn = (ingress: AnyObject, other: AnyObject) =>
+    listAt(ingress, "spec", "rules").filter(
+      (rule) => !listAt(other, "spec", "rules").some((one) => equalJson(one, rule)),
+    );
+  const renamed = rulesOnlyIn(live, next).map((rule) => ({ host: domain, http: fieldOf(rule, "http") }));
+  return domain !== undefined && renamed.length === 1 && equalJson(renamed, rulesOnlyIn(next, live));
+}
 
 /**
  * Returns a copy of `next` with the ports and routes closed that are not yet open in `live`. The object is restricted

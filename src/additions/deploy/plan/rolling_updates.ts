@@ -1,6 +1,7 @@
 /**
  * Rewrites a stateless Compose service to use a rolling update, so that its old pod serves requests until the new pod
- * accepts connections. By default, Compose stops a container before it starts the replacement.
+ * accepts connections. By default, Compose stops a container before it starts the replacement. A built service
+ * that cannot overlap gets only the port probe, so that its release fails if it does not listen.
  */
 
 import type { AnyObject } from "../../../client/rest/object.ts";
@@ -15,7 +16,7 @@ import { imageVolumeClaims } from "../record/services.ts";
 import { containersOf, findIn, isKind, listAt } from "../record/workloads.ts";
 import { withNamedPort, withNamedTargets } from "./named_ports.ts";
 import type { Observed } from "./plan.ts";
-import { dataOf, podTemplateOf, selects } from "./usage.ts";
+import { dataOf, isOwnedBy, podTemplateOf, selects } from "./usage.ts";
 
 /**
  * How long a new pod must stay ready before the old pod stops, so that a crash at startup leaves the old pod running.
@@ -30,20 +31,37 @@ export function withRollingUpdates(observed: Observed, bundle: Bundle): Bundle {
     const applied = live && lastApplied(live);
     const hasAppliedTemplate = ({ object }: Manifest) =>
       equalJson(fieldOf(object, "spec", "template"), fieldOf(applied, "spec", "template"));
-    const unnamed = withRollingUpdate(manifest, bundle);
+    const unnamed = withPortProbe(manifest, bundle);
     // Do not restart the pods only to name their port.
-    const rollingManifest = hasAppliedTemplate(unnamed)
-      ? unnamed
-      : withNamedPort(unnamed, targetPorts(bundle, manifest.object));
+    const probed = hasAppliedTemplate(unnamed) ? unnamed : withNamedPort(unnamed, targetPorts(bundle, manifest.object));
     const isRolling = mayOverlap(observed, bundle, manifest, live);
-    const [preferred, other] = isRolling ? [rollingManifest, manifest] : [manifest, rollingManifest];
-    // Switch between the rolling and the plain form only if the pods are replaced anyway. The rolling form adds a
-    // startup probe, so switching restarts them.
-    if (hasAppliedTemplate(preferred) || !hasAppliedTemplate(other)) return preferred;
-    return other === manifest || fieldOf(applied, "spec", "minReadySeconds") !== undefined ? other : preferred;
+    const stopsFirst = mustListen(observed, bundle, manifest) ? probed : manifest;
+    const preferred = isRolling ? withRollingStrategy(probed) : stopsFirst;
+    // Add or remove the probe only if the pods are replaced anyway, because either change restarts them.
+    if (hasAppliedTemplate(preferred)) return preferred;
+    if (hasAppliedTemplate(manifest) || returnsToUnprobedPod(observed, manifest, live)) return manifest;
+    if (!hasAppliedTemplate(probed)) return preferred;
+    return fieldOf(applied, "spec", "minReadySeconds") === undefined ? probed : withRollingStrategy(probed);
   });
   const rolling = manifests.filter(startsFirst);
   return { ...bundle, manifests: manifests.map((one) => withNamedTargets(observed, rolling, one)) };
+}
+
+/** The workload's running pods that have no startup probe, so that nothing shows whether they listen. */
+function unprobedPods({ objects }: Observed, live: AnyObject): AnyObject[] {
+  return objects
+    .filter((one) => isKind(one, "Pod") && isOwnedBy(one.object, live))
+    .map(({ object }) => object)
+    .filter((pod) => fieldOf(pod, "status", "phase") === "Running" && pod.metadata?.deletionTimestamp === undefined)
+    .filter((pod) => containersOf(pod).every(({ startupProbe }) => startupProbe === undefined));
+}
+
+/** Whether the manifest undoes an unfinished update that added the probe. The old pod might never pass that probe. */
+function returnsToUnprobedPod(observed: Observed, { object }: Manifest, live: AnyObject | undefined): boolean {
+  const imagesOf = (one: AnyObject) => containersOf(one).map(({ image }) => image);
+  const hasSameImages = (other: AnyObject) => equalJson(imagesOf(other), imagesOf(object));
+  if (live === undefined || !containersOf(live).some(({ startupProbe }) => startupProbe)) return false;
+  return !hasSameImages(live) && unprobedPods(observed, live).some(hasSameImages);
 }
 
 /** Whether the project's stateless services overlap by default, whichever command deploys it. */
@@ -53,14 +71,49 @@ export function isOverlappingProject({ record }: Observed, { project, owner, ove
   return record?.overlapsVersions === true || (isNew && Boolean(overlapsVersions));
 }
 
+const runsBuiltImage = ({ object }: Manifest) =>
+  containersOf(object).some(({ image }) => image?.startsWith(builtImagePrefix));
+
+const overlapsAllServices = (observed: Observed, bundle: Bundle) =>
+  bundle.overlapsVersions === true || isOverlappingProject(observed, bundle);
+
+/** Whether a service that stops before its replacement starts is ready only when its port accepts connections. */
+function mustListen(observed: Observed, bundle: Bundle, manifest: Manifest): boolean {
+  // A port on the host's loopback address is often a debugger's, and is usually closed.
+  return runsBuiltImage(manifest) && overlapsAllServices(observed, bundle) && !usesHostPorts(manifest.object);
+}
+
+/**
+ * Returns the port that a rolling update of a built, stateless service would wait for. Compose does not require a
+ * service to listen on a declared port, so the Compose commands check it first.
+ */
+export function assumedPort(bundle: Bundle, manifest: Manifest): number | undefined {
+  const port = runsBuiltImage(manifest) && isStateless(manifest.object) && portToProbe(bundle, manifest.object);
+  return typeof port === "number" ? port : undefined;
+}
+
+/** Whether a built service overlaps although the project's other services do not. */
+function overlapsAsBuiltService(
+  observed: Observed,
+  bundle: Bundle,
+  manifest: Manifest,
+  live: AnyObject | undefined,
+): boolean {
+  if (!runsBuiltImage(manifest)) return false;
+  const isFromSourceOrConsole = bundle.owner?.type === "source" || bundle.overlapsVersions === "ifNew";
+  const hasOverlapped =
+    live !== undefined && startsFirst({ object: live }) && unprobedPods(observed, live).length === 0;
+  if (isFromSourceOrConsole || hasOverlapped) return true;
+  return assumedPort(bundle, manifest) === undefined || bundle.listeningWorkloads?.includes(manifest.name) === true;
+}
+
 /** Whether the old and the new pod may run at the same time. */
 function mayOverlap(observed: Observed, bundle: Bundle, manifest: Manifest, live: AnyObject | undefined): boolean {
   const { name, namespace, object } = manifest;
   const order = bundle.services.find((service) => service.name === name)?.updateOrder;
   if (bundle.services.some(({ workload, imageVolumes }) => workload === name && imageVolumes?.length)) return false;
-  const runsBuiltImage = containersOf(object).some(({ image }) => image?.startsWith(builtImagePrefix));
-  const isWanted = runsBuiltImage || bundle.overlapsVersions === true || isOverlappingProject(observed, bundle);
-  const guessedPorts: unknown[] = runsBuiltImage ? [] : portsGuessedFrom(containersOf(object)[0]?.image);
+  const isWanted = overlapsAllServices(observed, bundle) || overlapsAsBuiltService(observed, bundle, manifest, live);
+  const guessedPorts: unknown[] = runsBuiltImage(manifest) ? [] : portsGuessedFrom(containersOf(object)[0]?.image);
   const hasPort = targetPorts(bundle, object).some((port) => !guessedPorts.includes(port));
   // A service without ports may be a worker that must not run twice.
   const overlapsByDefault = order === undefined && isWanted && hasPort;
@@ -72,11 +125,15 @@ function mayOverlap(observed: Observed, bundle: Bundle, manifest: Manifest, live
   return !hasImplicitClaim && isStateless(object) && (live === undefined || isStateless(live));
 }
 
+function usesHostPorts(workload: AnyObject): boolean {
+  const hasHostPort = containersOf(workload).some((one) => one.ports?.some(({ hostPort }) => hostPort));
+  return hasHostPort || podTemplateOf(workload)?.spec.hostNetwork === true;
+}
+
 function isStateless(workload: AnyObject): boolean {
   const spec = podTemplateOf(workload)?.spec;
-  const hasHostPort = containersOf(workload).some((one) => one.ports?.some(({ hostPort }) => hostPort));
   const hasClaim = spec?.volumes?.some(({ persistentVolumeClaim }) => persistentVolumeClaim);
-  return dataOf(workload).length === 0 && !hasClaim && !hasHostPort && !spec?.hostNetwork;
+  return dataOf(workload).length === 0 && !hasClaim && !usesHostPorts(workload);
 }
 
 /**
@@ -101,19 +158,29 @@ function targetPorts({ manifests }: Bundle, workload: AnyObject): unknown[] {
   return [...new Set(ports.map((port) => fieldOf(port, "targetPort") ?? fieldOf(port, "port")))];
 }
 
-function withRollingUpdate(manifest: Manifest, bundle: Bundle): Manifest {
+/** Undefined if the service has a health check, or has several ports, because it may listen on only some of them. */
+function portToProbe(bundle: Bundle, workload: AnyObject): unknown {
+  const ports = targetPorts(bundle, workload);
+  const hasProbe = containersOf(workload).some(({ readinessProbe, startupProbe }) => readinessProbe ?? startupProbe);
+  return ports.length === 1 && !hasProbe ? ports[0] : undefined;
+}
+
+function withPortProbe(manifest: Manifest, bundle: Bundle): Manifest {
   const object = structuredClone(manifest.object);
   const [container] = podTemplateOf(object)?.spec.containers ?? [];
-  if (!isRecord(object.spec) || container === undefined) return manifest;
-  // Add a probe only for a single port. With several ports, it is unknown which of them the service really listens on.
-  const [port, ...otherPorts] = targetPorts(bundle, object);
-  const hasProbe = containersOf(object).some(({ readinessProbe, startupProbe }) => readinessProbe ?? startupProbe);
-  if (port !== undefined && otherPorts.length === 0 && !hasProbe)
-    Object.assign(container, { startupProbe: { tcpSocket: { port }, periodSeconds: 1, failureThreshold: 1_000_000 } });
+  const port = portToProbe(bundle, object);
+  if (container === undefined || port === undefined) return manifest;
+  Object.assign(container, { startupProbe: { tcpSocket: { port }, periodSeconds: 1, failureThreshold: 1_000_000 } });
+  return { ...manifest, object };
+}
+
+function withRollingStrategy(manifest: Manifest): Manifest {
+  const { object } = manifest;
+  if (!isRecord(object.spec)) return manifest;
   const { strategy: _, ...spec } = object.spec;
   return { ...manifest, object: { ...object, spec: { ...spec, minReadySeconds } } };
 }
 
-/** Whether `withRollingUpdates` has rewritten the Compose service. */
+/** Whether `withRollingUpdates` has given the Compose service a rolling update. */
 export const startsFirst = ({ object }: Pick<Manifest, "object">): boolean =>
   fieldOf(object, "spec", "minReadySeconds") !== undefined;

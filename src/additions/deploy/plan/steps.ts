@@ -6,7 +6,7 @@ import { fieldOf } from "../../../lib/record.ts";
 import { type Manifest, refOf } from "../manifest.ts";
 import { containersOf, isActive, isKind, isTopWorkload } from "../record/workloads.ts";
 import type { Comparison } from "./comparison.ts";
-import { closesPortOrRoute, opensPortOrRoute, withoutOpenings } from "./entrances.ts";
+import { closesPortOrRoute, onlyRenamesHost, opensPortOrRoute, withoutOpenings } from "./entrances.ts";
 import { isEntrance, type Leftovers } from "./leftovers.ts";
 import type { LiveObject, Step } from "./plan.ts";
 import { backendNames, selects } from "./usage.ts";
@@ -89,6 +89,8 @@ function closingStep(comparison: Comparison, manifest: Manifest): Step | undefin
   if (live === undefined || !isKind(manifest, "Service", "Ingress") || !closesPortOrRoute(manifest.object, live))
     return undefined;
   if (workloadsExposedBy(comparison, manifest).length === 0) return applyStep(manifest);
+  // Keep the old domain until the new one opens. It exposes nothing that the new domain is not about to expose.
+  if (onlyRenamesHost(manifest.object, live, comparison.bundle.domain)) return undefined;
   return { type: "close", manifest: { ...manifest, object: withoutOpenings(manifest.object, live) } };
 }
 

@@ -21,7 +21,7 @@ import { listWorkloads, withImageIds, withPodStates } from "./pods.ts";
 import { appliedReleases, maxTrialWorkloads, type Release, withCurrentRelease } from "./release.ts";
 import { titleOfObject } from "./scope.ts";
 import { changeSummary, type Snapshot, snapshotOf } from "./snapshot.ts";
-import { newImageOnVolume, type Trial, watchedWorkloads } from "./trial.ts";
+import { newImageOnVolume, runningServers, type Trial, watchedWorkloads } from "./trial.ts";
 import { checkTrial } from "./trial_outcome.ts";
 
 /** Describes where a deploy comes from. */
@@ -151,6 +151,7 @@ export class ReleaseRecorder {
     this.trial = {
       startedAt,
       workloads,
+      servers: runningServers(workloads, observed.objects),
       fallback: fallback?.number,
       migration: fallback && newImageOnVolume(workloads, fallback, observed.objects),
       clockOffsetMs: Date.parse(startedAt) - this.#context.clock.now(),

@@ -13,7 +13,7 @@ import { dataOf, podTemplateOf, uses } from "../plan/usage.ts";
 import type { Change } from "../preview.ts";
 import { imageVolumeClaims } from "../record/services.ts";
 import { containersOf, findIn, isKind, listAt, projectOf } from "../record/workloads.ts";
-import { containerStatuses, imageIdOf, isOneShotStep, podsOf } from "./pods.ts";
+import { containerStatuses, imageIdOf, isOneShotStep, isPodReady, podsOf } from "./pods.ts";
 import type { Release } from "./release.ts";
 import { titleOfObject } from "./scope.ts";
 import type { LiveWorkload, Rollout } from "./workloads.ts";
@@ -24,6 +24,8 @@ export interface Trial {
   /** The number of the release that a rollback restores. */
   readonly fallback?: number | undefined;
   readonly workloads: readonly ObjectRef[];
+  /** The workloads that ran with a port before the deploy. They are not one-shot steps, even if they exit with 0. */
+  readonly servers?: readonly ObjectRef[] | undefined;
   /** Describes a change that may have migrated the data. If it is set, the trial cannot end in a rollback. */
   readonly migration?: string | undefined;
 }
@@ -38,6 +40,15 @@ export function watchedWorkloads(previousWorkloads: readonly ObjectRef[], change
     .filter(({ object, action }) => workloadKinds.includes(object.kind) && /^(create|change|replace)$/.test(action))
     .map(({ object }) => object);
   return [...new Map([...previousWorkloads, ...changed].map((one) => [keyOf(one), one])).values()];
+}
+
+/** Returns the workloads that have a ready pod with a port. */
+export function runningServers(workloads: readonly ObjectRef[], objects: readonly LiveObject[]): ObjectRef[] {
+  const isServing = (pod: AnyObject) => isPodReady(pod) && containersOf(pod).some(({ ports }) => ports?.length);
+  return workloads.filter(({ kind, namespace, name }) => {
+    const workload = findIn(objects, kind, namespace, name);
+    return workload !== undefined && podsOf(objects, workload).some(isServing);
+  });
 }
 
 /** Returns the failing rollout, if there is one. Otherwise returns "passed", or "open" if the trial must continue. */
@@ -83,10 +94,11 @@ export function possibleMigration(
     if (workload === undefined) continue;
     if (kind === "CronJob" && isInTrial(fieldOf(workload.object, "status", "lastScheduleTime")))
       return `the CronJob ${name} has run`;
+    const isServer = trial.servers?.some((one) => keyOf(one) === keyOf(refOf(workload)));
     // A Compose service without `restart`, or with `on-failure`, is a Deployment whose pod stays completed.
     const isOneShot = (pod: AnyObject) =>
       isOneShotStep(workload, fallback) ||
-      (fieldOf(pod, "status", "phase") === "Succeeded" && pod.metadata?.deletionTimestamp === undefined);
+      (!isServer && fieldOf(pod, "status", "phase") === "Succeeded" && pod.metadata?.deletionTimestamp === undefined);
     if (startedContainers.some(({ pod }) => isOneShot(pod))) return `the one-shot step ${name} has run`;
     for (const { pod, container } of startedContainers.filter((one) => isInitContainer(one.pod, one.container))) {
       const step = `the init container ${container} of ${name} has run`;

@@ -113,6 +113,22 @@ export function markDeployedBuilds(api: RestClient, project: ProjectName): Promi
   );
 }
 
+/**
+ * Moves each service's current image to the front of the history. Call this before services are removed, because
+ * afterwards nothing shows that a rollback has replaced the newest build.
+ */
+export function rememberCurrentImages(api: RestClient, project: ProjectName): Promise<void> {
+  return update(api, project, (history) =>
+    [...Map.groupBy(history.entries, ({ service }) => service)].flatMap(([service, entries]) => {
+      const tag = entries[0]?.tag ?? "";
+      const image = currentImage(history, { service, image: tag })?.image;
+      const current = entries.find((entry) => entry.tag === tag && entry.built?.image === image);
+      if (current !== undefined) return [current, ...entries.filter((entry) => entry !== current)];
+      return image === undefined ? [{ service, tag }, ...entries] : entries;
+    }),
+  );
+}
+
 async function update(api: RestClient, project: ProjectName, change: (history: BuildHistory) => Entry[]) {
   for (let attempt = 1; ; attempt++) {
     const { configMap, ...history } = await read(api, project);

@@ -8,37 +8,41 @@ const project = (command: string, fields: object) => ({
 });
 const ports = ["8080:80"];
 
-for (const [title, fields, runningCount] of [
-  ["a volume", { ports, volumes: ["/data"] }, 0],
-  ["only an exposed port", { expose: [80] }, 1],
-  ["a pulled image", { ports, image, build: undefined }, 0],
+for (const [title, fields] of [
+  ["a volume", { ports, volumes: ["/data"] }],
+  ["a volume and only an exposed port", { expose: [80], volumes: ["/data"] }],
+  ["only an exposed port", { expose: [80] }],
+  ["a pulled image", { ports, image, build: undefined }],
 ] as const)
-  scenario(`deploy fails if a server with ${title} exits with 0`, async (shop, cluster) => {
+  scenario(`deploy rolls back if a server with ${title} exits with 0`, async (shop, cluster) => {
     await cluster.checkOut(checkout, project("sim", fields));
     await shop.must("deploy");
     await cluster.checkOut(checkout, project("sim exit 0", fields));
     expect((await shop.run("deploy --timeout 10s")).stderr).toContain("has exited with 0");
     await cluster.sleep(90_000);
-    expect(await shop.outcomes()).toEqual(["2 failed", "1 deployed"]);
-    expect(await shop.containerIds()).toHaveLength(runningCount);
-    await shop.must("rollback shop");
+    expect(await shop.outcomes()).toEqual(["3 deployed", "2 failed", "1 deployed"]);
+    expect(await shop.containerIds()).toHaveLength(1);
   });
 
-scenario("a crashing version with a new domain is rolled back within a minute and a half", async (shop, cluster) => {
+scenario("a crashing version with a new domain leaves the old domain open", async (shop, cluster) => {
   await cluster.checkOut(checkout, project("sim", { ports }));
   await shop.must("deploy --host old.example.com");
   await cluster.checkOut(checkout, project("sim exit 1", { ports }));
   const deploying = shop.run("deploy --host new.example.com");
-  await cluster.sleep(90_000);
+  await cluster.sleep(20_000);
   expect(await shop.must("get ingress -n shop")).toContain("old.example.com");
   expect((await deploying).stderr).toContain("Rolled back");
+  await cluster.checkOut(checkout, project("sim", { ports }));
+  await shop.must("deploy --host new.example.com");
+  expect(await shop.must("get ingress -n shop -o jsonpath={..rules[*].host}")).toBe("new.example.com");
 });
 
 scenario("up --wait fails if the new pod exits beside the old one", async (shop, cluster) => {
+  const fields = { ports, deploy: { update_config: { order: "start-first" } } };
   for (const code of [1, 0]) {
-    await cluster.checkOut(checkout, project("sim", { ports }));
+    await cluster.checkOut(checkout, project("sim", fields));
     await shop.must("compose up --wait");
-    await cluster.checkOut(checkout, project(`sim exit ${code}`, { ports }));
+    await cluster.checkOut(checkout, project(`sim exit ${code}`, fields));
     expect((await shop.run("compose up --wait --wait-timeout 60")).stderr).toContain(`web exited (${code})`);
   }
 });
@@ -51,6 +55,27 @@ scenario("up builds an image again if no node has it", async (shop, cluster) => 
   await cluster.sleep(5000);
   expect(cluster.node.engine.removeImage(built.trim())).toBe(true);
   await shop.must("compose up --wait");
+});
+
+scenario("up after a rollback and down runs the restored image", async (shop, cluster) => {
+  const deployedImage = () => shop.must("get deployment web -n shop -o jsonpath={..containers[0].image}");
+  await cluster.checkOut(checkout, project("sim", {}));
+  await shop.must("compose up -d");
+  const first = await deployedImage();
+  await cluster.checkOut(checkout, { ...project("sim", {}), Dockerfile: "FROM base\nLABEL version=2" });
+  await shop.must("compose up -d --build");
+  expect(await deployedImage()).not.toBe(first);
+  for (const line of ["rollback shop", "compose down", "compose up -d"]) await shop.must(line);
+  expect(await deployedImage()).toBe(first);
+});
+
+scenario("the rollback of a failed deploy keeps the pod that up started without a probe", async (shop, cluster) => {
+  await cluster.checkOut(checkout, project("sim", { ports }));
+  await shop.must("compose up --wait");
+  const containerIds = await shop.containerIds();
+  await cluster.checkOut(checkout, { ...project("sim exit 1", { ports }), Dockerfile: "FROM base\nLABEL version=2" });
+  expect((await shop.run("deploy --name shop --timeout 20s")).stderr).toContain("Rolled back");
+  expect(await shop.containerIds()).toEqual(containerIds);
 });
 
 scenario("other profiles do not move the domain to another service", async (shop, cluster) => {

@@ -1,0 +1,23 @@
+import { expect, test } from "bun:test";
+import type { Bundle } from "../bundle.ts";
+import { observe } from "../record/observe.ts";
+import { containersOf } from "../record/workloads.ts";
+import { Cluster } from "./cluster.test_support.ts";
+import { startsFirst, withRollingUpdates } from "./rolling_updates.ts";
+
+const volume = 'expose: [80], volumes: ["data:/data"]';
+
+test.each<[string, string, Partial<Bundle>, boolean, boolean]>([
+  ["up does not wait for a port that may be closed", "expose: [9229]", {}, false, false],
+  ["up waits for a port that is known to be open", "expose: [80]", { listeningWorkloads: ["web"] }, true, true],
+  ["up does not probe a service with a volume", volume, {}, false, false],
+  ["deploy probes a service with a volume, and stops it first", volume, { overlapsVersions: true }, true, false],
+])("a built service: %s", async (_, fields, bundleFields, hasProbe, isRolling) => {
+  const cluster = new Cluster();
+  const version = { services: `web: {build: ., ${fields}}`, images: { web: { image: "wherry.invalid/shop/web:1" } } };
+  const bundle = { ...(await cluster.bundle(version)), ...bundleFields };
+  const { manifests } = withRollingUpdates(await observe(cluster.api, bundle), bundle);
+  const containers = manifests.flatMap(({ object }) => containersOf(object));
+  expect(containers.map(({ startupProbe }) => startupProbe !== undefined)).toEqual([hasProbe]);
+  expect(manifests.some(startsFirst)).toBe(isRolling);
+});

@@ -1,0 +1,50 @@
+/** Finds the built services that respond on their declared port, so that a rolling update can wait for that port. */
+
+import type { Bundle } from "../../../additions/deploy/bundle.ts";
+import type { Manifest } from "../../../additions/deploy/manifest.ts";
+import { assumedPort } from "../../../additions/deploy/plan/rolling_updates.ts";
+import { resourcePath } from "../../../client/rest/api_connection.ts";
+import { podKind } from "../../../kinds/core/pod.ts";
+import type { Cli } from "../../cli.ts";
+import { type Container, listContainers, specOf } from "../containers.ts";
+import type { Target } from "../target.ts";
+
+const timeoutMs = 3000;
+
+export async function findListeningWorkloads(
+  cli: Cli,
+  deployment: { readonly target: Target; readonly bundle: Bundle; readonly workloads: readonly Manifest[] },
+): Promise<string[]> {
+  const candidates = deployment.workloads.flatMap((workload) => {
+    const port = assumedPort(deployment.bundle, workload);
+    return port === undefined ? [] : { name: workload.name, port };
+  });
+  if (candidates.length === 0) return [];
+  const containers = await listContainers(cli, deployment.target);
+  const checks = candidates.map(async ({ name, port }) => {
+    const running = containers.find((one) => one.name === name && one.isReady && one.state === "running");
+    if (running === undefined) return [];
+    const hasPassedProbe = specOf(running)?.startupProbe?.tcpSocket?.port === port;
+    return hasPassedProbe || (await respondsToHttp(cli, running, port)) ? [name] : [];
+  });
+  return (await Promise.all(checks)).flat();
+}
+
+/** Uses the pod's proxy, because a port-forward also reaches a listener on loopback, which a probe does not. */
+async function respondsToHttp(cli: Cli, { pod: { metadata } }: Container, port: number): Promise<boolean> {
+  const { api } = await cli.session();
+  const path = `${resourcePath(podKind, metadata.namespace, metadata.name)}:${port}/proxy/`;
+  const controller = new AbortController();
+  const timer = cli.env.clock.schedule(timeoutMs, () => controller.abort());
+  try {
+    const request = { method: "HEAD", path, headers: new Headers(), body: null, signal: controller.signal };
+    const { status, body } = await api.relay(request);
+    await body?.cancel();
+    // The API server itself responds with these codes if the user may not reach the pod, or if the port is closed.
+    return ![403, 429, 502, 503].includes(status);
+  } catch {
+    return false;
+  } finally {
+    timer.cancel();
+  }
+}
