@@ -38,9 +38,10 @@ export interface Bundle {
   readonly generated?: Readonly<Record<string, string>> | undefined;
   /**
    * If true, the new pod of a stateless Compose service starts before the old pod stops (see plan/rolling_updates.ts).
-   * A new project keeps this setting for later deploys. "ifNew" does not change an existing project.
+   * A new project keeps this setting for later deploys. "ifNew" does not change an existing project. "asRunning"
+   * applies only to the services that already start their new pod first.
    */
-  readonly overlapsVersions?: boolean | "ifNew" | undefined;
+  readonly overlapsVersions?: boolean | "ifNew" | "asRunning" | undefined;
   /** The workloads whose running pods are known to listen on their `assumedPort` (see plan/rolling_updates.ts). */
   readonly listeningWorkloads?: readonly string[] | undefined;
   /** The hostname that the user gave with `wherry deploy --host`. */

@@ -39,7 +39,7 @@ export function withRollingUpdates(observed: Observed, bundle: Bundle): Bundle {
     const preferred = isRolling ? withRollingStrategy(probed) : stopsFirst;
     // Add or remove the probe only if the pods are replaced anyway, because either change restarts them.
     if (hasAppliedTemplate(preferred)) return preferred;
-    if (hasAppliedTemplate(manifest) || returnsToUnprobedPod(observed, manifest, live)) return manifest;
+    if (hasAppliedTemplate(manifest)) return manifest;
     if (!hasAppliedTemplate(probed)) return preferred;
     return fieldOf(applied, "spec", "minReadySeconds") === undefined ? probed : withRollingStrategy(probed);
   });
@@ -47,21 +47,15 @@ export function withRollingUpdates(observed: Observed, bundle: Bundle): Bundle {
   return { ...bundle, manifests: manifests.map((one) => withNamedTargets(observed, rolling, one)) };
 }
 
-/** The workload's running pods that have no startup probe, so that nothing shows whether they listen. */
-function unprobedPods({ objects }: Observed, live: AnyObject): AnyObject[] {
-  return objects
-    .filter((one) => isKind(one, "Pod") && isOwnedBy(one.object, live))
-    .map(({ object }) => object)
-    .filter((pod) => fieldOf(pod, "status", "phase") === "Running" && pod.metadata?.deletionTimestamp === undefined)
-    .filter((pod) => containersOf(pod).every(({ startupProbe }) => startupProbe === undefined));
-}
-
-/** Whether the manifest undoes an unfinished update that added the probe. The old pod might never pass that probe. */
-function returnsToUnprobedPod(observed: Observed, { object }: Manifest, live: AnyObject | undefined): boolean {
-  const imagesOf = (one: AnyObject) => containersOf(one).map(({ image }) => image);
-  const hasSameImages = (other: AnyObject) => equalJson(imagesOf(other), imagesOf(object));
-  if (live === undefined || !containersOf(live).some(({ startupProbe }) => startupProbe)) return false;
-  return !hasSameImages(live) && unprobedPods(observed, live).some(hasSameImages);
+/** Whether the live workload uses rolling updates, and is not stuck on a port probe that was just added. */
+function hasOverlapped({ objects }: Observed, live: AnyObject | undefined): boolean {
+  if (live === undefined || !startsFirst({ object: live })) return false;
+  const hasPortProbe = (one: AnyObject) =>
+    containersOf(one).some(({ startupProbe }) => fieldOf(startupProbe, "tcpSocket"));
+  const runningPods = objects
+    .flatMap((one) => (isKind(one, "Pod") && isOwnedBy(one.object, live) ? [one.object] : []))
+    .filter((pod) => fieldOf(pod, "status", "phase") === "Running" && pod.metadata?.deletionTimestamp === undefined);
+  return !hasPortProbe(live) || runningPods.every(hasPortProbe);
 }
 
 /** Whether the project's stateless services overlap by default, whichever command deploys it. */
@@ -101,9 +95,7 @@ function overlapsAsBuiltService(
 ): boolean {
   if (!runsBuiltImage(manifest)) return false;
   const isFromSourceOrConsole = bundle.owner?.type === "source" || bundle.overlapsVersions === "ifNew";
-  const hasOverlapped =
-    live !== undefined && startsFirst({ object: live }) && unprobedPods(observed, live).length === 0;
-  if (isFromSourceOrConsole || hasOverlapped) return true;
+  if (isFromSourceOrConsole || hasOverlapped(observed, live)) return true;
   return assumedPort(bundle, manifest) === undefined || bundle.listeningWorkloads?.includes(manifest.name) === true;
 }
 
@@ -112,7 +104,10 @@ function mayOverlap(observed: Observed, bundle: Bundle, manifest: Manifest, live
   const { name, namespace, object } = manifest;
   const order = bundle.services.find((service) => service.name === name)?.updateOrder;
   if (bundle.services.some(({ workload, imageVolumes }) => workload === name && imageVolumes?.length)) return false;
-  const isWanted = overlapsAllServices(observed, bundle) || overlapsAsBuiltService(observed, bundle, manifest, live);
+  const isWanted =
+    overlapsAllServices(observed, bundle) ||
+    (bundle.overlapsVersions === "asRunning" && hasOverlapped(observed, live)) ||
+    overlapsAsBuiltService(observed, bundle, manifest, live);
   const guessedPorts: unknown[] = runsBuiltImage(manifest) ? [] : portsGuessedFrom(containersOf(object)[0]?.image);
   const hasPort = targetPorts(bundle, object).some((port) => !guessedPorts.includes(port));
   // A service without ports may be a worker that must not run twice.

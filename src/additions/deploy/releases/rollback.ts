@@ -70,7 +70,9 @@ export async function prepareRollback(
   const { services, declared } = content;
   // If the running release replaced its services without a pause, so does the rollback.
   const [current = release] = appliedReleases(releases);
-  const overlapsVersions = content.overlapsVersions ?? (await readContent(api, id, current.number))?.overlapsVersions;
+  const overlapsVersions: Bundle["overlapsVersions"] =
+    content.overlapsVersions ??
+    ((await readContent(api, id, current.number))?.overlapsVersions ? "asRunning" : undefined);
   const read = { objects, project, services, declared, notes: [], variables: [], missingFiles: [] };
   const storedBundle = await resolveBundle(api, read, namespace);
   const live = await listWorkloads(api, namespace);

@@ -57,7 +57,7 @@ export function snapshotOf(bundle: Bundle, observed: Observed, only: PlanOptions
       imageVolumes: one.imageVolumes?.slice(),
     })),
     declared: [...bundle.declared],
-    overlapsVersions: bundle.overlapsVersions === "ifNew" ? undefined : bundle.overlapsVersions,
+    overlapsVersions: typeof bundle.overlapsVersions === "string" ? undefined : bundle.overlapsVersions,
     omitted: all
       .filter((one) => !stored.includes(one) && !isKind(one, "Namespace"))
       .map((one) => ({ title: titleOfObject(refOf(one)), isWorkload: isTopWorkload(one) })),

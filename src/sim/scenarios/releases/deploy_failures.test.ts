@@ -76,6 +76,8 @@ scenario("the rollback of a failed deploy keeps the pod that up started without 
   await cluster.checkOut(checkout, { ...project("sim exit 1", { ports }), Dockerfile: "FROM base\nLABEL version=2" });
   expect((await shop.run("deploy --name shop --timeout 20s")).stderr).toContain("Rolled back");
   expect(await shop.containerIds()).toEqual(containerIds);
+  for (const line of ["compose up -d --build", "rollback shop"]) await shop.must(line);
+  expect(await shop.must("get deployment web -n shop -o jsonpath={..startupProbe}")).toBe("");
 });
 
 scenario("other profiles do not move the domain to another service", async (shop, cluster) => {
