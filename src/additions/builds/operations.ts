@@ -9,7 +9,7 @@ export const BuildStatus = z.object({
   problem: z.string().optional(),
   /** The number of running and queued builds. */
   builds: z.int(),
-  /** The memory limit that a build would get now, if the node had no configured limit. */
+  /** The memory limit that a build would get now, if the node had no configured limit. 0 if its disk is full. */
   freeMemoryBytes: z.number(),
 });
 export type BuildStatus = z.infer<typeof BuildStatus>;

@@ -57,7 +57,7 @@ async function addNode(name: string, { labels = {}, spec = {}, run, ...status }:
   const stored = new Set<string>();
   images.set(name, stored);
   const handlers = nodes.node(name);
-  handlers.handle(prepareBuild, async () => ({ builds: 0, freeMemoryBytes: 1, ...status }));
+  handlers.handle(prepareBuild, async () => ({ builds: 0, freeMemoryBytes: 1e9, ...status }));
   handlers.handle(runBuild, async (job, { report }) => {
     lastJob = job;
     if (run !== undefined) return run();
@@ -105,15 +105,22 @@ const buildNodeNames = () =>
 const versionsOn = (node: string) => [...(images.get(node) ?? [])].map((image) => Number(image.slice(-4)));
 
 test("builds on the idle node with the most free memory, and copies the image to every server", async () => {
-  await addNode("server1", { freeMemoryBytes: 1 });
-  await addNode("server2", { freeMemoryBytes: 9, builds: 1 });
-  await addNode("cordoned", { freeMemoryBytes: 9, spec: { unschedulable: true } });
-  await addNode("tainted", { freeMemoryBytes: 9, spec: { taints: [{ key: "database", effect: "NoSchedule" }] } });
-  await addNode("foreign", { freeMemoryBytes: 9, labels: { "kubernetes.io/arch": "arm64" } });
-  await addNode("agent", { freeMemoryBytes: 2 });
+  await addNode("server1", { freeMemoryBytes: 1e9 });
+  await addNode("server2", { freeMemoryBytes: 9e9, builds: 1 });
+  await addNode("cordoned", { freeMemoryBytes: 9e9, spec: { unschedulable: true } });
+  await addNode("tainted", { freeMemoryBytes: 9e9, spec: { taints: [{ key: "database", effect: "NoSchedule" }] } });
+  await addNode("foreign", { freeMemoryBytes: 9e9, labels: { "kubernetes.io/arch": "arm64" } });
+  await addNode("agent", { freeMemoryBytes: 2e9 });
   await build();
   expect(buildNodeNames()).toEqual(["agent"]);
   expect(["server1", "server2", "tainted"].map(versionsOn)).toEqual([[1], [1], []]);
+});
+
+test("waits for a busy node if the idle node has no memory or disk space", async () => {
+  await addNode("server1", { freeMemoryBytes: 0 });
+  await addNode("agent", { freeMemoryBytes: 0, builds: 1 });
+  await build();
+  expect(buildNodeNames()).toEqual(["agent"]);
 });
 
 test("does not fall back to other nodes if the labelled node cannot build", async () => {

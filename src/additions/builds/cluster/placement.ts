@@ -1,6 +1,7 @@
 /** Chooses the node for a build. Pure. */
 import type { Node } from "../../../kinds/core/node.ts";
 import type { Observed } from "../../../kinds/kind.ts";
+import { minMemoryBytes } from "../node/resources.ts";
 import type { BuildStatus } from "../operations.ts";
 import { buildFailed } from "../protocol.ts";
 
@@ -31,9 +32,12 @@ function problemOf({ node, status }: Candidate): string | undefined {
   return taint === undefined ? status.problem : `it has the taint ${taint.key}`;
 }
 
+/** A busy node does not count, because its build frees memory and disk space before the next one starts. */
+const lacksResources = ({ status }: Candidate) => status.builds === 0 && status.freeMemoryBytes < minMemoryBytes;
+
 /**
- * Prefers nodes with the given `architecture`, then the shortest build queue, then the most free memory. Throws
- * BuildFailed with each node's problem if no node can build.
+ * Prefers nodes with the given `architecture`, then enough resources to start a build, then the shortest build queue,
+ * then the most free memory. Throws BuildFailed with each node's problem if no node can build.
  */
 export function chooseNode(candidates: readonly Candidate[], architecture: string | undefined): Observed<Node> {
   const buildNodes = candidates.filter(({ node }) => isBuildNode(node));
@@ -44,6 +48,7 @@ export function chooseNode(candidates: readonly Candidate[], architecture: strin
     .sort(
       (a, b) =>
         architecturePenalty(a) - architecturePenalty(b) ||
+        Number(lacksResources(a)) - Number(lacksResources(b)) ||
         a.status.builds - b.status.builds ||
         b.status.freeMemoryBytes - a.status.freeMemoryBytes,
     );
