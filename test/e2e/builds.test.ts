@@ -120,7 +120,7 @@ describe.skipIf(!isDebian)("wherry build (needs Debian's buildx)", () => {
     for (const host of [agent, outside]) serveHttp(host);
     startBun(outside, join(import.meta.dirname, "programs/private_registry.ts"), "5000", `ann:${registryPassword}`);
     // The outside host has no DNS server, so a lookup fails at once.
-    const dockerd = [...dockerdCommand(), `--dns=${outsideIp}`, `--insecure-registry=${registry}`];
+    const dockerd = [...dockerdCommand(), "--mtu=1400", `--dns=${outsideIp}`, `--insecure-registry=${registry}`];
     await Promise.all([server, agent].map((host) => host.startDocker(dockerd)));
     await Promise.all([agent.importImage("busybox:1.36"), server.startNode({ program, timeoutMs: 300_000 })]);
     const token = await wherry("token", "create", "--role", "agent");
@@ -194,6 +194,7 @@ echo "= sockets and credentials: [$(find /run /var /tmp -type s -o -name token)]
 echo "= cache: [$(ls /cache)]"
 echo "= link: [$(cat /context/link 2>/dev/null)]"
 echo "= host addresses: $(ip address | grep -c ${agentIp})"
+echo "= MTU: $(cat /sys/class/net/eth0/mtu)"
 echo "= OOM score: $(cat /proc/self/oom_score_adj)"`,
     });
     await symlink(join(await project("other", { token: secret }), "token"), join(directory, "link"));
@@ -205,6 +206,7 @@ echo "= OOM score: $(cat /proc/self/oom_score_adj)"`,
       "= cache: []",
       "= link: []",
       "= host addresses: 0",
+      "= MTU: 1400",
       "= OOM score: 1000",
     ]);
     expect(await readdir(join(agent.directory, "data", "build-cache"))).toHaveLength(2);

@@ -72,7 +72,7 @@ if [ -f /sys/fs/cgroup/cgroup.controllers ]; then
 fi
 ionice -c 2 -n 7 -p $$ || true
 dockerd --host unix://${daemonSocket} --group 0 --log-level error --bip ${stepNetwork.gateway} \\
-  --iptables=false --ip6tables=false --userland-proxy=false "$@" &
+  --mtu "$(cat /sys/class/net/eth0/mtu)" --iptables=false --ip6tables=false --userland-proxy=false "$@" &
 daemon=$!
 # Standard input closes when Wherry exits, and the builder must not outlive the process that watches it.
 exec 3<&0
