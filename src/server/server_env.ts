@@ -38,6 +38,8 @@ export interface ServerEnv extends ApiAddressEnv, ApiPortEnv, EmbeddedDatastoreE
   readonly git?: () => Promise<Git>;
   /** Loads the code that runs builders. Absent in the simulator. */
   readonly builderHost?: () => Promise<BuilderHost>;
+  /** Limits the garbage of a large transfer. Call it with the size of each part. Absent in the simulator. */
+  readonly collectTransferGarbage?: (transferredBytes: number) => void;
   /** Pauses containers during a volume backup. */
   readonly freezer?: Freezer;
   /** The file operations for restoring volumes. Absent if `restic` is absent. */

@@ -70,8 +70,11 @@ export const contextDirectory = (index?: number): string => (index === undefined
 export const ContextPiece = z.object({
   /** The position of the piece in the archive. */
   offset: z.int().min(0),
-  /** The bytes, compressed with gzip and encoded in base64. */
-  data: z.base64(),
+  /**
+   * The bytes, compressed with gzip and encoded in base64. The encoding is not validated here, because that would copy
+   * the piece at each hop. The gzip checksum detects damage.
+   */
+  data: z.string(),
   isLast: z.boolean(),
 });
 export type ContextPiece = z.infer<typeof ContextPiece>;

@@ -16,12 +16,14 @@ import { type Random, uuid } from "../../env/random.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
 import { badRequest, StatusError } from "../../kinds/meta/status_error.ts";
 import { abortedWith } from "../../lib/abort.ts";
+import type { ServerEnv } from "../server_env.ts";
 
 export interface BuildRouteOptions extends CoordinatorOptions {
   readonly authorizer: Authorizer;
   readonly clock: Clock;
   readonly random: Random;
   readonly log: Log;
+  readonly collectTransferGarbage: ServerEnv["collectTransferGarbage"];
   readonly stopSignal: AbortSignal;
 }
 
@@ -72,6 +74,8 @@ export async function serveContext(options: BuildRouteOptions, request: Request,
   const { searchParams } = new URL(request.url);
   const [id, node] = [searchParams.get("id"), searchParams.get("node")];
   if (!id || !node) throw badRequest('the parameters "id" and "node" of the upload event are required');
+  // The node that builds counts the piece itself.
+  if (node !== options.nodeName) options.collectTransferGarbage?.(piece.data.length);
   const body = { id, user: identity.name, namespace, piece };
   return jsonResponse(200, await options.caller.call(node, writeContext, body, { signal: request.signal }));
 }

@@ -12,6 +12,7 @@ import {
   runBuild,
   writeContext,
 } from "../../additions/builds/operations.ts";
+import { pieceBytes } from "../../additions/builds/protocol.ts";
 import type { NodeCaller, OperationContext } from "../../additions/rpc/operation.ts";
 import type { ContainerRuntime } from "../../node/container/runtime.ts";
 import type { ImageExchange } from "../../node/images/exchange.ts";
@@ -86,6 +87,7 @@ export async function openNodeBuilds(
       "build-context": async (body) => {
         const { piece, ...sender } = writeContext.request.parse(body);
         await queue.write(sender, piece);
+        env.collectTransferGarbage?.(pieceBytes);
         return {};
       },
       "build-copy-image": async (body, { signal }) => {

@@ -12,7 +12,7 @@ export function buildRoutes(
   { servers }: Datastore,
   { caller }: Rpc,
   config: Config,
-  { clock, random, log }: ServerEnv,
+  { clock, random, log, collectTransferGarbage }: ServerEnv,
   { stopSignal }: Lifecycle,
 ): CallerRoute[] {
   const options = {
@@ -21,6 +21,7 @@ export function buildRoutes(
     caller,
     clock,
     random,
+    collectTransferGarbage,
     log: log.with({ area: "builds" }),
     stopSignal,
     nodeName: config.nodeName,

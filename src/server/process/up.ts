@@ -33,6 +33,7 @@ import { releaseMemoryWhenIdle } from "../../env/real/host/idle_memory.ts";
 import { delayJitDuringStartup } from "../../env/real/host/jit_delay.ts";
 import { realKernelFiles } from "../../env/real/host/kernel_files.ts";
 import { createShutdownInhibitor } from "../../env/real/host/shutdown_inhibitor.ts";
+import { transferGarbageCollector } from "../../env/real/host/transfer_garbage.ts";
 import { cachedInterfaces } from "../../env/real/net/interfaces.ts";
 import { readListeningPorts } from "../../env/real/net/listening_ports.ts";
 import { hostAddresses, hostNetworks, LoadBalancerAddresses } from "../../env/real/net/load_balancer_addresses.ts";
@@ -244,6 +245,7 @@ export async function up(argv: readonly string[], version: string): Promise<numb
         const { dockerBuilderHost } = await import("../../additions/builds/node/real/docker_builder.ts");
         return dockerBuilderHost({ dockerHost, dataDir: config.dataDir, clock: env.clock });
       },
+      collectTransferGarbage: transferGarbageCollector(),
       restoreFiles: realRestoreFiles,
       readDeployInput: isolatedReader({ ...selfCommand("read-deploy-input"), clock: env.clock }),
       addressLink,

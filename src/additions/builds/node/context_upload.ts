@@ -74,7 +74,8 @@ export class ContextUpload {
 
 function decompress(data: string): Uint8Array {
   try {
-    return gunzipSync(Buffer.from(data, "base64"), { maxOutputLength: pieceBytes });
+    // One output buffer holds the entire piece, so that no chunks have to be joined.
+    return gunzipSync(Buffer.from(data, "base64"), { maxOutputLength: pieceBytes, chunkSize: pieceBytes + 1 });
   } catch {
     throw buildFailed("InvalidContext", `a piece of the context is not gzip data of at most ${pieceBytes} bytes`);
   }

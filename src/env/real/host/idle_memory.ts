@@ -32,7 +32,7 @@ const minWorkMs = 500;
  * The largest heap that is shrunk. Shrinking pauses the process for longer as the heap grows (30 to 60 ms for 30 MB
  * after startup, and less later), so a larger heap is left to the garbage collector.
  */
-const maxHeapBytes = 192 * 2 ** 20;
+export const maxHeapBytes = 192 * 2 ** 20;
 /**
  * The CPU time that counts as heavy work. Heavy work leaves data that expires later: watch cache entries expire within
  * three minutes, and the store's history within eleven minutes. Memory is therefore released `extraReleases` more
