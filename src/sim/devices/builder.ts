@@ -87,6 +87,12 @@ class SimBuilder implements Builder {
 
   async imageDigest(): Promise<undefined> {}
 
+  async imageTags(): Promise<string[]> {
+    return [];
+  }
+
+  async removeImage(): Promise<void> {}
+
   async loadImage(archive: AsyncIterable<Uint8Array>): Promise<void> {
     await Array.fromAsync(archive);
   }

@@ -4,18 +4,41 @@ import { builtImagePrefix } from "../image_name.ts";
 import type { BuildSpec } from "../protocol.ts";
 
 const maxImages = 32;
+const maxWordLength = 511;
 /** Matches the word after `FROM`, `from=`, `syntax=` or `ARG NAME=`. */
 const imageMentionPattern =
-  /(?:^[ \t]*FROM[ \t]+(?:--\S+[ \t]+)?|^[ \t]*ARG[ \t]+\w+=["']?|\bfrom=|\bsyntax ?= ?)([\w.:/@-]+)/gim;
+  /(?:^[ \t]*FROM[ \t]+(?:--\S+[ \t]+)?|^[ \t]*ARG[ \t]+\w+=|\bfrom=|\bsyntax ?= ?)["']?([\w.:/@{}$-]+)/gim;
+const argumentPattern = /^[ \t]*ARG[ \t]+(\w+)(?:=["']?([\w.:/@{}$-]*))?/gim;
+
+/** Replaces `$NAME`, `${NAME}` and `${NAME:-DEFAULT}`. Returns "" for text that is too long for an image's name. */
+function expand(word: string, variables: ReadonlyMap<string, string>): string {
+  if (word.length > maxWordLength) return "";
+  const expanded = word.replace(
+    /\$(\w+)|\$\{(\w+)(?::-([^}]*))?\}/g,
+    (_, bareName: string | undefined, name: string, fallback = "") => variables.get(bareName ?? name) || fallback,
+  );
+  return expanded.length > maxWordLength ? "" : expanded;
+}
+
+/** The variables that `FROM` can use, which are the arguments that are declared before the first stage. */
+function globalArguments(dockerfile: string, args: BuildSpec["args"]): Map<string, string> {
+  const [preamble = ""] = dockerfile.split(/^[ \t]*FROM[ \t]/im, 1);
+  const [overrides, variables] = [new Map(Object.entries(args)), new Map<string, string>()];
+  for (const [, name = "", value = ""] of preamble.matchAll(argumentPattern))
+    variables.set(name, overrides.get(name)?.slice(0, maxWordLength) ?? expand(value, variables));
+  return variables;
+}
 
 /** Returns the words that may be image references. This is a text search, not a parser, so it can miss one. */
 export function imageMentions({ dockerfile, args, contexts }: BuildSpec): string[] {
+  const text = dockerfile.replace(/^\uFEFF/, "");
+  const variables = globalArguments(text, args);
   const words = [
-    ...[...dockerfile.replace(/^\uFEFF/, "").matchAll(imageMentionPattern)].map(([, word = ""]) => word),
+    ...[...text.matchAll(imageMentionPattern)].map(([, word = ""]) => expand(word, variables)),
     ...contexts.flatMap(({ image }) => image ?? []),
     ...Object.values(args),
   ];
-  return [...new Set(words)].filter((word) => word.length < 512);
+  return [...new Set(words)].filter((word) => word !== "" && word.length <= maxWordLength);
 }
 
 /**

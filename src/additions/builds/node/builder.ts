@@ -30,6 +30,9 @@ export interface Builder {
   ready(): Promise<void>;
   /** Returns the digest of an image's layers and settings, or undefined if the builder lacks the image. */
   imageDigest(image: string): Promise<string | undefined>;
+  /** The tags of the builder's images, including those that earlier builds have left in the cache. */
+  imageTags(): Promise<string[]>;
+  removeImage(tag: string): Promise<void>;
   loadImage(archive: AsyncIterable<Uint8Array>): Promise<void>;
   /** Runs BuildKit. Returns undefined if the build fails; the output then has the reason. */
   build(spec: BuildSpec, onOutput: (bytes: Uint8Array) => void): Promise<BuildResult | undefined>;

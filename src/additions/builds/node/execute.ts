@@ -141,6 +141,7 @@ async function buildAndStore(
 ): Promise<BuiltImage> {
   const { runtime, settings, log } = options;
   try {
+    await removeStaleImages(options, builder);
     for (const name of mentionedImages(job.spec, job.namespace))
       await copyBaseImage(options, builder, name, stop.signal);
     const result = await builder.build(job.spec, (bytes) => buildLog.write(bytes));
@@ -172,4 +173,15 @@ async function copyBaseImage({ images, runtime }: ExecuteOptions, builder: Build
     return;
   const archive = await images.archive(name, offer.id, signal);
   if (archive !== undefined) await builder.loadImage(archive);
+}
+
+/**
+ * Removes the builder's copies of images that the node has since replaced, deleted or stopped sharing. BuildKit would
+ * otherwise use such a copy for as long as the cache exists.
+ */
+async function removeStaleImages({ images }: ExecuteOptions, builder: Builder): Promise<void> {
+  for (const tag of await builder.imageTags()) {
+    const offer = await images.offer(tag);
+    if (offer === undefined || offer.content !== (await builder.imageDigest(tag))) await builder.removeImage(tag);
+  }
 }

@@ -54,6 +54,22 @@ test("copies the images that a build mentions, except for other namespaces' buil
   ]);
 });
 
+test.each([
+  "\uFEFFFROM base:2\r\n",
+  'FROM "base:2"',
+  "ARG VERSION=1\nFROM base:$VERSION",
+  `ARG NAME=base\nARG TAG\nFROM \${NAME}:\${TAG:-2}`,
+  "ARG TAG=2\nFROM scratch\nARG TAG=3\nFROM base:$TAG",
+])("finds the base image in %j", (dockerfile) => {
+  const spec = BuildSpec.parse({ name: "web", dockerfile, args: { VERSION: "2" } });
+  expect(mentionedImages(spec, "shop")).toContain("docker.io/library/base:2");
+});
+
+test("limits the growth of arguments that refer to themselves", () => {
+  const spec = BuildSpec.parse({ name: "web", dockerfile: `ARG A=a\n${"ARG A=$A$A\n".repeat(100)}FROM $A` });
+  expect(mentionedImages(spec, "shop")).toEqual(["docker.io/library/a:latest"]);
+});
+
 test("the firewall rules always deny link-local addresses and IPv6", () => {
   expect(firewallRules([])).toContain("elements = { 169.254.0.0/16 }");
   expect(firewallRules([])).toContain("meta nfproto ipv6 reject");

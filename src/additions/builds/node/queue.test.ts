@@ -24,13 +24,18 @@ let running: Map<string, () => void>;
 let isCacheDamaged: boolean;
 /** How long it takes to remove a builder. */
 let removalMs: number;
+/** The digests of the images on the node and in the cache, by tag. */
+let nodeImages: Map<string, string>;
+let cachedImages: Map<string, string>;
 
 function fakeBuilder(): Builder {
   const removed = Promise.withResolvers<undefined>();
   const builder: Builder = {
     unpack: async (chunks) => void (await Array.fromAsync(chunks)),
     ready: () => (isCacheDamaged ? Promise.reject(new Error("invalid database")) : Promise.resolve()),
-    imageDigest: async () => undefined,
+    imageDigest: async (tag) => cachedImages.get(tag),
+    imageTags: async () => [...cachedImages.keys()],
+    removeImage: async (tag) => void cachedImages.delete(tag),
     loadImage: async () => {},
     build({ name }) {
       const finished = new Promise<void>((resolve) => running.set(name, resolve));
@@ -53,6 +58,7 @@ function fakeBuilder(): Builder {
 beforeEach(() => {
   clock = new VirtualClock();
   removalMs = 0;
+  [nodeImages, cachedImages] = [new Map(), new Map()];
   free = { memoryBytes: gibibyte, diskBytes: 10 * gibibyte };
   [caches, builders, running, isCacheDamaged] = [new Set(), new Set(), new Map(), false];
   queue = new BuildQueue({
@@ -66,7 +72,12 @@ beforeEach(() => {
       trim: async () => {},
     },
     runtime: { imageStatus: async (id) => ({ id, tags: [], sizeBytes: 1, user: "" }), loadImage: async () => {} },
-    images: { offer: async () => undefined, archive: async () => undefined, fetch: async () => undefined },
+    images: {
+      offer: async (tag) =>
+        nodeImages.has(tag) ? { id: tag, tag, content: nodeImages.get(tag), isPublic: false } : undefined,
+      archive: async () => undefined,
+      fetch: async () => undefined,
+    },
     clock,
     log,
     measure: async () => ({
@@ -130,6 +141,15 @@ test("removes the builder when the client disconnects, and keeps the cache", asy
   build.client.abort();
   await build.reason();
   expect([...caches]).toEqual(["shop"]);
+});
+
+test("a build does not see cached copies of images that the node has replaced or deleted", async () => {
+  nodeImages.set("current:1", "old").set("replaced:1", "new");
+  cachedImages.set("current:1", "old").set("replaced:1", "old").set("deleted:1", "old");
+  const build = start("web");
+  await finish("web");
+  expect([...cachedImages.keys()]).toEqual(["current:1"]);
+  expect(await build.reason()).toBe("Built");
 });
 
 test("stops a build at its time limit, which excludes the time in the queue", async () => {

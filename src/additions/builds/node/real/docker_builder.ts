@@ -204,6 +204,14 @@ class DockerBuilder implements Builder {
     return (await new DockerImages(this.#daemon).status(image))?.content;
   }
 
+  async imageTags(): Promise<string[]> {
+    return (await new DockerImages(this.#daemon).list()).flatMap(({ tags }) => tags);
+  }
+
+  async removeImage(tag: string): Promise<void> {
+    await new DockerImages(this.#daemon).remove(tag);
+  }
+
   loadImage(archive: AsyncIterable<Uint8Array>): Promise<void> {
     return new DockerImages(this.#daemon).load(archive, this.#removalController.signal);
   }
@@ -226,7 +234,7 @@ class DockerBuilder implements Builder {
   }
 
   async prune(keepBytes: number): Promise<void> {
-    await new DockerImages(this.#daemon).remove(resultTag);
+    await this.removeImage(resultTag);
     const prune = (path: string, query: Readonly<Record<string, unknown>>) =>
       this.#daemon.request("POST", path, { query, timeoutMs: slowRequestMs, signal: this.#removalController.signal });
     await prune("/images/prune", {});
