@@ -1,6 +1,6 @@
 /**
  * The flags of `wherry deploy` that later commands reuse. They are stored in a Secret that is one of the project's
- * objects, so a rollback restores them together with the services. A deploy in the console updates them.
+ * objects, so a rollback restores them together with the services. The console and Git sources update them.
  */
 import { z } from "zod";
 import { type RestClient, resourcePath } from "../../client/rest/api_connection.ts";
@@ -10,7 +10,7 @@ import { fieldOf } from "../../lib/record.ts";
 import { type ComposedObject, projectLabel } from "../compose/context.ts";
 import { objectName } from "../compose/names.ts";
 import type { ProjectName } from "./generated_values.ts";
-import { undefinedIfHidden } from "./record/store.ts";
+import { readRecord, undefinedIfHidden } from "./record/store.ts";
 import { readContent } from "./releases/content.ts";
 import { readReleases } from "./releases/ledger.ts";
 
@@ -61,10 +61,24 @@ export async function readSettings(api: RestClient, { name, namespace }: Project
   const secret = await findObject(api, settingsPath({ name, namespace })).catch(undefinedIfHidden);
   if (secret === undefined) return settingsOfLastRelease(api, { name, namespace }).catch(undefinedIfHidden);
   const settings = settingsIn(secret);
-  if (settings !== undefined) return settings;
+  if (settings !== undefined) return withoutOutdated(api, { name, namespace }, settings);
   throw new Error(
     `the saved domain and variables of ${name} are damaged. To use those of its last release, run: wherry delete secret ${secretName(name)} -n ${namespace}`,
   );
+}
+
+/**
+ * A rollback to a release without settings leaves the newer Secret behind. Only its directories are still valid then,
+ * because the other settings have been rolled back.
+ */
+export async function withoutOutdated(
+  api: RestClient,
+  project: ProjectName,
+  settings: SavedSettings,
+): Promise<SavedSettings> {
+  const record = await readRecord(api, { type: "compose", ...project });
+  const entry = record?.objects.find(({ kind, name }) => kind === "Secret" && name === secretName(project.name));
+  return entry?.isOrphan ? { variables: {}, directories: settings.directories } : settings;
 }
 
 /** `down` deletes the Secret. The releases stay as long as the project has data, which may need a saved password. */

@@ -13,6 +13,7 @@ import { readWithGenerated } from "../deploy/generated_values.ts";
 import { withGenerated } from "../deploy/read/generated.ts";
 import { limits, type ReadResult } from "../deploy/read/input.ts";
 import { withEventLoopYield } from "../deploy/route/service.ts";
+import { withSettings } from "../deploy/shared_settings.ts";
 import type { Images } from "./builds/stored_builds.ts";
 import { NeedsApproval } from "./commit_check.ts";
 import type { SourceContext } from "./context.ts";
@@ -128,7 +129,9 @@ async function readCommit(
     const read = images === undefined ? firstRead : await readWith(withGenerated(variables, generated), images);
     // Unlike a Compose project, manifests may span several namespaces.
     const requiredNamespace = read.project === undefined ? undefined : namespace;
-    const bundle = await resolveBundle(api, read, requiredNamespace, namespace ?? defaultNamespace);
+    const resolved = await resolveBundle(api, read, requiredNamespace, namespace ?? defaultNamespace);
+    // Leave out the variables, because the namespace's editors may not read the source. Some may be build secrets.
+    const bundle = await withSettings(api, resolved, read, { host, port, tls, profiles, variables: null });
     const owner = { type: "source", name } as const;
     return {
       commit,

@@ -75,7 +75,7 @@ async function planWith(cli: Cli, target: DefinedTarget, images: BuiltImages | u
   return { ...plan, bundle: { ...plan.bundle, overlapsVersions: true } };
 }
 
-/** Git sources keep an app's domain and variables outside the saved settings. */
+/** The saved settings can be incomplete. For example, they lack the variables of a removed Git source. */
 async function checkNothingIsDropped(cli: Cli, target: DefinedTarget, request: DeployRequest, { changes }: Preview) {
   const { name, namespace, definition } = target;
   const { host, variables = {}, isDockerfileApp } = definition.settings ?? {};

@@ -79,9 +79,9 @@ scenario("deploy does not take a Git source's app, or drop its domain and variab
   await shop.must(`source add ${await cluster.push("shop", dockerfile())} ${domain} -e LEVEL=git`);
   expect(await failure(shop, "deploy")).toContain("the source shop deploys");
   await shop.must("source remove shop");
-  expect(await failure(shop, "deploy --name shop -e LEVEL=cli")).toContain("--host shop.example.com");
-  expect(await failure(shop, `deploy --name shop ${domain}`)).toContain("LEVEL");
-  await shop.must(`deploy --name shop ${domain} -e LEVEL=cli`);
+  expect(await failure(shop, "deploy --name shop")).toContain("LEVEL");
+  await shop.must("deploy --name shop -e LEVEL=cli");
+  expect(await shop.must("get ingress -n shop")).toContain("shop.example.com");
   expect(await shop.levels()).toEqual({ web: "cli" });
 });
 

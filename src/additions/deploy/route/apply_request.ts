@@ -51,7 +51,7 @@ async function buildAndApply(context: DeployContext, loaded: RequestToApply): Pr
   const { saved, user, options } = loaded;
   const origin = { via: "console", user } as const;
   const { bundle, digest, builds, buildLog } = await withBuiltImages(context, loaded, origin);
-  const request = savedPartOf({ ...loaded.request, builds });
+  const request = savedPartOf({ ...loaded.request, host: loaded.host, builds });
   const onChecked = async ({ changes }: Preview) => {
     if (saved === undefined) return;
     const orphans = changes.filter(({ action }) => action === "orphan").map(({ object }) => object);

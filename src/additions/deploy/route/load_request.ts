@@ -10,11 +10,11 @@ import { readWithGenerated } from "../generated_values.ts";
 import type { PreviewOptions } from "../preview.ts";
 import type { Reader, ReadResult } from "../read/input.ts";
 import { readRecord } from "../record/store.ts";
+import { withSettings } from "../shared_settings.ts";
 import type { DeployRequest } from "./protocol.ts";
 import { inputOf } from "./request.ts";
 import { type SavedName, savedBuilds, savedObjects } from "./saved_files.ts";
 import { seededRandom } from "./seed.ts";
-import { withSettings } from "./shared_settings.ts";
 import { type BuildPlan, planBuilds } from "./uploaded_builds.ts";
 
 export interface LoadOptions {
@@ -30,6 +30,8 @@ export interface LoadedRequest {
   readonly bundle: Bundle;
   /** Where the files are saved for later editing. */
   readonly saved: SavedName | undefined;
+  /** The domain to save. It names its Compose service, so that a later edit cannot move it to another service. */
+  readonly host: string | undefined;
   readonly options: PreviewOptions;
   /** Undefined if no service has a build. */
   readonly buildPlan?: BuildPlan;
@@ -57,17 +59,18 @@ export async function loadRequest(
     const { read, generated } = await readWithGenerated(api, seededRandom(seed), reader, variables, namespace);
     const resolved = await resolveRequest(api, read, request);
     const bundle = read.isDockerfileApp ? await withExpectedVariables(api, resolved.bundle) : resolved.bundle;
-    const complete = await withSettings(api, { ...bundle, generated }, read, request);
-    return { ...resolved, bundle: complete, builds: read.builds ?? [] };
+    const host = read.domain && !read.isDockerfileApp ? `${read.domain.service}=${read.domain.host}` : request.host;
+    const complete = await withSettings(api, { ...bundle, generated }, read, { ...request, host });
+    return { ...resolved, bundle: complete, host, builds: read.builds ?? [] };
   };
   const bundleWith = async (images: BuiltImages) => (await load(images)).bundle;
-  const { bundle, builds, saved, previous } = await load();
+  const { bundle, builds, saved, previous, host } = await load();
   const options: PreviewOptions = { previous, allow, prunes, howToPrune, mustRecreate: () => recreate };
-  if (builds.length === 0) return { bundle, saved, options, bundleWith };
+  if (builds.length === 0) return { bundle, saved, host, options, bundleWith };
   const earlier = request.builds ?? (saved === undefined ? [] : await savedBuilds(api, saved));
   const project = { bundle, builds, files: treeBuildFiles(input.files) };
   const buildPlan = await planBuilds(context, project, earlier, recreate);
-  return { bundle: await bundleWith(buildPlan.images), saved, options, buildPlan, bundleWith };
+  return { bundle: await bundleWith(buildPlan.images), saved, host, options, buildPlan, bundleWith };
 }
 
 /**

@@ -1,12 +1,18 @@
-/** Saves a deploy request's domain and variables where `wherry deploy`, `wherry compose` and Git sources read them. */
+/** Saves the settings of a deploy from the console or from Git, so that a later deploy with the CLI keeps them. */
 
-import type { RestClient } from "../../../client/rest/api_connection.ts";
-import { findObject } from "../../../client/rest/object.ts";
-import { isForbidden } from "../../../kinds/meta/status_error.ts";
-import { type Bundle, resolveBundle } from "../bundle.ts";
-import type { ReadResult } from "../read/input.ts";
-import { type SavedSettings, settingsIn, settingsPath, settingsSecret } from "../saved_settings.ts";
-import type { DeployRequest } from "./protocol.ts";
+import type { RestClient } from "../../client/rest/api_connection.ts";
+import { findObject } from "../../client/rest/object.ts";
+import { isForbidden } from "../../kinds/meta/status_error.ts";
+import type { DomainOptions } from "../compose/domain.ts";
+import { type Bundle, resolveBundle } from "./bundle.ts";
+import type { ReadResult } from "./read/input.ts";
+import { type SavedSettings, settingsIn, settingsPath, settingsSecret, withoutOutdated } from "./saved_settings.ts";
+
+interface DeployedSettings extends DomainOptions {
+  readonly profiles?: readonly string[] | undefined;
+  /** Null saves no variables, and removes the earlier ones. */
+  readonly variables?: Readonly<Record<string, string>> | null | undefined;
+}
 
 /**
  * Adds the settings Secret to a project's bundle. A Compose project without a domain does not get a new one, so that
@@ -16,7 +22,7 @@ export async function withSettings(
   api: RestClient,
   bundle: Bundle,
   read: ReadResult,
-  request: DeployRequest,
+  request: DeployedSettings,
 ): Promise<Bundle> {
   const { namespace, projectName: name } = bundle;
   if (name === undefined) return bundle;
@@ -25,19 +31,21 @@ export async function withSettings(
     return "forbidden" as const;
   });
   if (secret === "forbidden" || !(secret || request.host || read.isDockerfileApp)) return bundle;
-  const object = settingsSecret(name, settingsOf(request, read, settingsIn(secret)));
+  const stored = settingsIn(secret);
+  const earlier = stored && (await withoutOutdated(api, { name, namespace }, stored));
+  const object = settingsSecret(name, settingsOf(request, read, earlier));
   const { manifests } = await resolveBundle(api, { ...read, objects: [{ source: "settings", object }] }, namespace);
   return { ...bundle, manifests: [...manifests, ...bundle.manifests] };
 }
 
-function settingsOf(request: DeployRequest, read: ReadResult, earlier: SavedSettings | undefined): SavedSettings {
+function settingsOf(request: DeployedSettings, read: ReadResult, earlier: SavedSettings | undefined): SavedSettings {
   const { host, port, tls, variables, profiles = [] } = request;
   const isDockerfileApp = read.isDockerfileApp === true;
   // A variable that the Compose files no longer use may be the password for a removed service's volume.
   const unused = Object.entries(earlier?.variables ?? {}).filter(
     ([name]) => !isDockerfileApp && !read.variables.some((variable) => variable.name === name),
   );
-  const allVariables = Object.entries({ ...Object.fromEntries(unused), ...variables });
+  const allVariables = variables === null ? [] : Object.entries({ ...Object.fromEntries(unused), ...variables });
   return {
     host: host || undefined,
     hostService: read.domain?.service,
