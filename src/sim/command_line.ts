@@ -37,6 +37,7 @@ interface HostOptions {
   readonly directory?: WorkingDirectory;
   /** How far the command's wall clock is ahead of the node's. */
   readonly clockOffsetMs?: number;
+  readonly httpRelay?: CliEnv["httpRelay"] | undefined;
 }
 
 const throwUnavailable = (): never => {
@@ -72,7 +73,7 @@ export async function runWherry(
   sim: Simulation,
   node: SimulatedNode,
   argv: readonly string[],
-  { environment = {}, directory, clockOffsetMs = 0, ...options }: CommandOptions & HostOptions = {},
+  { environment = {}, directory, clockOffsetMs = 0, httpRelay, ...options }: CommandOptions & HostOptions = {},
 ): Promise<CommandResult> {
   const disk = withKubeconfig(node);
   const effects: HostEffects = {
@@ -85,6 +86,7 @@ export async function runWherry(
     random: sim.random.fork(),
     pki: new SimulatedPki(sim.clock),
     httpClient: node.http.client(),
+    ...(httpRelay && { httpRelay }),
     restic: node.restic,
     restoreFiles: node.restoreFiles,
     environment: {

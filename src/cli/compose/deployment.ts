@@ -203,7 +203,7 @@ const actionLabels = { created: "Created", configured: "Updated", unchanged: "Un
 export interface DeployOptions
   extends Pick<
     ApplyBundleOptions,
-    "allow" | "awaited" | "awaitsReplacement" | "prunes" | "mustRecreate" | "onPreviewed"
+    "allow" | "awaited" | "awaitsReplacement" | "prunes" | "mustRecreate" | "onPreviewed" | "readyTimeoutMs"
   > {
   readonly signal?: AbortSignal | undefined;
   /** Reports only changes and errors. */
@@ -258,6 +258,7 @@ export async function applyDeployment(
   };
   const applying = applyBundle({ ...context, report, signal }, bundle, {
     awaitsReplacement: options.awaitsReplacement ?? true,
+    readyTimeoutMs: options.readyTimeoutMs,
     only,
     allow,
     awaited,

@@ -53,6 +53,7 @@ export async function deployProject(
     onPreviewed,
     mustRecreate: ({ name }) => outdated.includes(name),
     awaitsReplacement: false,
+    readyTimeoutMs: request.timeoutMs,
   });
   return { name: target.name, bundle: deployment.bundle, result, variables: target.definition.settings?.variables };
 }

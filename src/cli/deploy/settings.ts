@@ -18,6 +18,7 @@ export interface DeployRequest {
   readonly profiles?: string[] | undefined;
   readonly allow?: readonly string[] | undefined;
   readonly prunes?: boolean | undefined;
+  readonly timeoutMs?: number | undefined;
   readonly isDryRun?: boolean | undefined;
 }
 

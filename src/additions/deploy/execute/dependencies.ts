@@ -1,4 +1,5 @@
 import type { AnyObject } from "../../../client/rest/object.ts";
+import { humanDuration } from "../../../lib/duration.ts";
 import { fieldOf } from "../../../lib/record.ts";
 import type { DeployContext } from "../context.ts";
 import type { Manifest } from "../manifest.ts";
@@ -31,37 +32,42 @@ export async function waitForDependencies(
   { object, namespace, name: dependent }: Pick<Manifest, "object" | "namespace" | "name">,
   all: readonly Workload[],
   failedServices: ReadonlyMap<string, UnmetDependency>,
+  readyTimeoutMs = startTimeoutMs,
 ): Promise<"met" | UnmetDependency> {
   for (const [name, condition] of Object.entries(dependenciesOf(object))) {
     const cause = failedServices.get(name);
     if (cause !== undefined) return cause;
     const dependency = all.find((one) => one.name === name && isWorkload(one.kind));
     if (dependency === undefined) continue;
+    const timeoutMs =
+      condition === "service_completed_successfully" ? Math.max(completionTimeoutMs, readyTimeoutMs) : readyTimeoutMs;
     const hint = context.clock.schedule(hintDelayMs, () => {
-      const text = `still waiting for ${name}, for up to ${timeoutOf(condition) / 60_000} minutes. For details, run: wherry why ${name} -n ${namespace}`;
+      const text = `still waiting for ${name}, for up to ${durationText(timeoutMs)}. For details, run: wherry why ${name} -n ${namespace}`;
       void context.report({ type: "progress", text });
     });
-    const result = await waitForCondition(context, dependency, condition, dependent).finally(() => hint.cancel());
+    const result = await waitForCondition(context, dependency, condition, dependent, timeoutMs).finally(() =>
+      hint.cancel(),
+    );
     if (result !== "met") return result;
   }
   return "met";
 }
 
-const timeoutOf = (condition: string) =>
-  condition === "service_completed_successfully" ? completionTimeoutMs : startTimeoutMs;
+const durationText = (ms: number) => (ms > 60_000 && ms % 60_000 === 0 ? `${ms / 60_000} minutes` : humanDuration(ms));
 
 async function waitForCondition(
   context: DeployContext,
   dependency: Workload,
   condition: string,
   dependent: string,
+  timeoutMs: number,
 ): Promise<"met" | UnmetDependency> {
   const { clock } = context;
   const { name } = dependency;
-  const deadlineMs = clock.monotonicMs() + timeoutOf(condition);
+  const deadlineMs = clock.monotonicMs() + timeoutMs;
   const timeoutResult = (state: string) => ({
     failed: name,
-    problem: `is still not ${state} after ${timeoutOf(condition) / 60_000} minutes`,
+    problem: `is still not ${state} after ${durationText(timeoutMs)}`,
   });
   const startOutcome = await awaitOutcome(context, () => workloadOutcome(context, dependency), deadlineMs);
   if (startOutcome === "pending") return timeoutResult("started");

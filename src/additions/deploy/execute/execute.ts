@@ -36,6 +36,8 @@ export interface ExecuteOptions extends Pick<PreviewOptions, "graceSeconds"> {
   readonly write?: ((manifest: Manifest) => Promise<Applied>) | undefined;
   /** Workloads that are not applied, but whose dependents must wait for them. */
   readonly awaited?: readonly Manifest[] | undefined;
+  /** How long a service may take to become ready for a dependent, or for a new port or route (default: 5 minutes). */
+  readonly readyTimeoutMs?: number | undefined;
   /** Called when the images are pulled and the record is written, before the first workload changes. */
   readonly onRecorded?: (() => Promise<void>) | undefined;
 }
@@ -181,7 +183,7 @@ class Execution {
     for (const workload of step.publishes ?? []) {
       if (this.#failedManifests.includes(workload))
         throw new Error(`it was not applied, because it would publish the previous version of ${workload.name}`);
-      await waitForRollout(context, workload);
+      await waitForRollout(context, workload, this.#options.readyTimeoutMs);
     }
     if (action === "replace" && live !== undefined && !this.#deletedKeys.has(keyOfStep(step)))
       await deleteAndWait(context, { ...manifest, object: live }, this.#options.graceSeconds);
@@ -243,7 +245,13 @@ class Execution {
 
   async #awaitDependencies(manifest: Manifest): Promise<void> {
     const { name, namespace } = manifest;
-    const dependencyResult = await waitForDependencies(this.#context, manifest, this.#manifests, this.#failedServices);
+    const dependencyResult = await waitForDependencies(
+      this.#context,
+      manifest,
+      this.#manifests,
+      this.#failedServices,
+      this.#options.readyTimeoutMs,
+    );
     if (dependencyResult === "met") return;
     // Mark the dependency as failed too, so that its other dependents do not wait for it again.
     for (const service of [name, dependencyResult.failed]) this.#failedServices.set(service, dependencyResult);

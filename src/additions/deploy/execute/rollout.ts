@@ -11,7 +11,7 @@ import { keyOf, type Manifest, refOf } from "../manifest.ts";
 import { waitForObject } from "../wait.ts";
 import { awaitOutcome, findLastingExit, hasExitedContainer, workloadOutcome } from "./outcome.ts";
 
-const [progressMessageDelayMs, timeoutMs] = [5000, 5 * 60_000];
+const [progressMessageDelayMs, defaultTimeoutMs] = [5000, 5 * 60_000];
 /** How long a new version may crash, for example until its database is up, before the wait for its rollout ends. */
 const crashGraceMs = 30_000;
 const replacementTimeoutMs = 30_000;
@@ -45,18 +45,23 @@ export function isUpToDate({ observed, decisions, preview }: CheckedPlan, worklo
 }
 
 /**
- * Waits until the workload has no pods of an earlier version. Throws after five minutes, or if the new pods cannot
+ * Waits until the workload has no pods of an earlier version. Throws after `timeoutMs`, or if the new pods cannot
  * start or keep crashing.
  */
-export async function waitForRollout(context: DeployContext, workload: Manifest): Promise<void> {
+export async function waitForRollout(
+  context: DeployContext,
+  workload: Manifest,
+  timeoutMs = defaultTimeoutMs,
+): Promise<void> {
   const { name, namespace } = workload;
+  const deadlineMs = context.clock.monotonicMs() + timeoutMs;
   if (await waitForObject(context, workload, progressMessageDelayMs, hasOnlyCurrentPods)) return;
   await context.report({ type: "progress", text: `waiting for the new version of ${name} before it is published` });
-  const deadlineMs = context.clock.monotonicMs() + timeoutMs;
   const outcome = await awaitOutcome(context, () => workloadOutcome(context, workload), deadlineMs);
   if (typeof outcome === "string")
     do {
-      if (await waitForObject(context, workload, crashGraceMs, hasOnlyCurrentPods)) return;
+      const waitMs = Math.min(crashGraceMs, Math.max(1000, deadlineMs - context.clock.monotonicMs()));
+      if (await waitForObject(context, workload, waitMs, hasOnlyCurrentPods)) return;
     } while (context.clock.monotonicMs() < deadlineMs && (await findLastingExit(context, workload)) === undefined);
   throw new Error(
     `it was not applied, because it would publish the previous version of ${name}. For details, run: wherry why ${name} -n ${namespace}`,

@@ -1,7 +1,7 @@
 /**
  * Rewrites a stateless Compose service to use a rolling update, so that its old pod serves requests until the new pod
- * accepts connections. By default, Compose stops a container before it starts the replacement. A built service
- * that cannot overlap gets only the port probe, so that its release fails if it does not listen.
+ * accepts connections. By default, Compose stops a container before it starts the replacement. A service that
+ * cannot overlap gets only the port probe if it is built or has the domain, so that it fails if it does not listen.
  */
 
 import type { AnyObject } from "../../../client/rest/object.ts";
@@ -74,7 +74,20 @@ const overlapsAllServices = (observed: Observed, bundle: Bundle) =>
 /** Whether a service that stops before its replacement starts is ready only when its port accepts connections. */
 function mustListen(observed: Observed, bundle: Bundle, manifest: Manifest): boolean {
   // A port on the host's loopback address is often a debugger's, and is usually closed.
-  return runsBuiltImage(manifest) && overlapsAllServices(observed, bundle) && !usesHostPorts(manifest.object);
+  if (usesHostPorts(manifest.object) || !overlapsAllServices(observed, bundle)) return false;
+  return runsBuiltImage(manifest) || servesDomain(bundle, manifest.object);
+}
+
+/** Whether the domain of `wherry deploy --host` routes to the workload. */
+function servesDomain({ manifests, domain }: Bundle, workload: AnyObject): boolean {
+  const backendNames = manifests
+    .flatMap((one) => (isKind(one, "Ingress") ? listAt(one.object, "spec", "rules") : []))
+    .filter((rule) => domain !== undefined && fieldOf(rule, "host") === domain)
+    .flatMap((rule) => listAt(rule, "http", "paths"))
+    .map((path) => fieldOf(path, "backend", "service", "name"));
+  return manifests.some(
+    (one) => isKind(one, "Service") && backendNames.includes(one.name) && selects(one.object, workload),
+  );
 }
 
 /**

@@ -11,6 +11,7 @@ import { keyOf, type ObjectRef, refOf, type Target } from "../manifest.ts";
 import { undefinedIfHidden } from "../record/store.ts";
 import { lastLogLines } from "./last_log_lines.ts";
 import type { ReleaseOrigin } from "./recorder.ts";
+import { isOnTrial } from "./release.ts";
 import { watchedWorkloads } from "./trial.ts";
 import { failureText, storeVerdict } from "./trial_outcome.ts";
 import { noFallback, rollBackTrial, visibleReleases } from "./trial_rollback.ts";
@@ -66,10 +67,18 @@ export async function concludeRelease(
     return { outcome: "failed", message: "the release was not applied completely", logLines: [], notRolledBack };
   }
   const unchanged = result.preview.changes.flatMap(({ object, action }) => (action === "unchanged" ? object : []));
-  const otherFailure = await awaitWorkloads(context, result, unchanged, { ...options, minStableMs: 0 });
+  // A repeated deploy changes nothing, but the interrupted one may not have seen its pods stay ready.
+  const minStableMs = (await isEarlierReleaseOnTrial(context, result)) ? stableMs : 0;
+  const otherFailure = await awaitWorkloads(context, result, unchanged, { ...options, minStableMs });
   if (typeof otherFailure === "string") return { outcome: "failed", message: otherFailure, logLines: [] };
   if (otherFailure === undefined) return { outcome: "deployed" };
-  return { ...(await failed(otherFailure)), notRolledBack: `it did not change ${otherFailure.object.name}` };
+  return { ...(await failed(otherFailure)), notRolledBack: `this deploy did not change ${otherFailure.object.name}` };
+}
+
+async function isEarlierReleaseOnTrial(context: DeployContext, { record, release }: ApplyResult): Promise<boolean> {
+  if (record === undefined || release !== undefined) return false;
+  const [current] = await withRetries(context, () => visibleReleases(context, record.id));
+  return current !== undefined && isOnTrial(current);
 }
 
 /** The workload that failed, or a message if another command has interfered. Undefined if all workloads run. */
@@ -95,6 +104,9 @@ async function awaitWorkloads(
   const { api, clock, signal } = context;
   const serverNow = () => clock.now() + (result.trial?.clockOffsetMs ?? 0);
   const startedMs = serverNow();
+  // A failed apply may have used up the time and left a port closed. Pods that became ready during a second wait would
+  // prevent the rollback that reopens it.
+  const deadlineMs = (!result.isOk && result.trial ? Date.parse(result.trial.startedAt) : startedMs) + timeoutMs;
   const reported = new Set<string>();
   for (let readySinceMs = startedMs; ; await sleep(clock, pollMs, signal)) {
     signal?.throwIfAborted();
@@ -110,7 +122,7 @@ async function awaitWorkloads(
       continue;
     }
     if (pending.isFailing) return pending;
-    if (nowMs - startedMs >= timeoutMs)
+    if (nowMs >= deadlineMs)
       return { ...pending, message: `not ready after ${humanDuration(timeoutMs)} (${pending.message})` };
     readySinceMs = nowMs;
     const text = `waiting for ${failureText(pending)}`;

@@ -65,6 +65,7 @@ export function define(cli: Cli) {
         hasEnvFile: flags.envFile !== undefined,
         profiles: flags.profile?.filter((profile) => profile !== ""),
         prunes: flags.removeOrphans,
+        timeoutMs: flags.timeout,
         isDryRun: flags.dryRun,
       };
       const detected = await detect(cli, directory, { files: request.files });

@@ -1,5 +1,6 @@
 /** Simulates a server, a laptop and a Git server for the randomized deploy tests. */
 import { sleep } from "../../../env/clock.ts";
+import type { HttpRelay } from "../../../env/http.ts";
 import type { EndpointAddress, Listener } from "../../../proxy/state.ts";
 import { type CommandResult, runWherry } from "../../command_line.ts";
 import { SimDockerVolumes, volumeDirectory } from "../../devices/docker_volumes.ts";
@@ -31,6 +32,8 @@ export class SimCluster implements DeployCluster {
   readonly node: SimulatedNode;
   /** How far the clock of a command is ahead of the server's. */
   clientClockOffsetMs = 0;
+  /** Responds to the requests that a command relays, such as those to the proxy of a pod. */
+  clientRelay: HttpRelay | undefined;
   readonly #sim: Simulation;
   readonly #laptop = new SimPodFiles();
   readonly git: SimGit;
@@ -91,6 +94,7 @@ export class SimCluster implements DeployCluster {
       directory: this.#directoryOf(checkout),
       killAfterMs,
       clockOffsetMs: this.clientClockOffsetMs,
+      httpRelay: this.clientRelay,
     });
   }
 
