@@ -35,7 +35,7 @@ export async function nextTrial(
   const releases = await visibleReleases(attempt, id);
   const applyError = applied?.error?.reason === "RolledBack" ? undefined : applied?.error;
   const isUnsettled = (rollouts ?? unfinished ?? applyError) !== undefined;
-  const workloads = watchedWorkloads([], changes);
+  const workloads = watchedObjects([], changes);
   const continuesTrial = isUnsettled || workloads.length === 0;
   const isOpen = trial !== undefined && equalJson(deployment, id) && releases[0]?.source === name;
   const candidates = isOpen ? [trial.interrupted, continuesTrial ? undefined : trial] : [];
@@ -44,7 +44,7 @@ export async function nextTrial(
     // Check for a migration now, because the check inspects the pods that the new commit is about to replace.
     const migration = await findMigration(attempt, id, trial, releases);
     const { startedAt, fallback } = trial;
-    return { startedAt, fallback, migration, interrupted, workloads: watchedWorkloads(trial.workloads, changes) };
+    return { startedAt, fallback, migration, interrupted, workloads: watchedObjects(trial.workloads, changes) };
   }
   // Do not fall back past a failed release or an unrecorded apply, because either may have migrated data.
   const isRecorded = applied === undefined || applied.hasRelease === true;
@@ -57,8 +57,16 @@ export async function nextTrial(
     fallback: fallback?.number,
     migration,
     interrupted,
-    workloads: watchedWorkloads(interrupted?.workloads ?? [], changes),
+    workloads: watchedObjects(interrupted?.workloads ?? [], changes),
   };
+}
+
+/** A changed Service or Ingress is watched too, because the app is down if its new port or host is taken. */
+function watchedObjects(previous: Trial["workloads"], changes: readonly Change[]): Trial["workloads"] {
+  const exposed = changes.filter(
+    ({ object, action }) => action === "change" && /^(Service|Ingress)$/.test(object.kind),
+  );
+  return watchedWorkloads([...previous, ...exposed.map(({ object }) => object)], changes);
 }
 
 /** Returns the first of the trials that could still end in a rollback, extended to all watched workloads. */

@@ -37,6 +37,12 @@ export type Conclusion =
   | { readonly outcome: "deployed" }
   | ({ readonly outcome: "failed"; readonly message: string; readonly logLines: readonly string[] } & Recovery);
 
+const incompleteRelease = {
+  outcome: "failed",
+  message: "the release was not applied completely",
+  logLines: [],
+} as const;
+
 const pollMs = 500;
 /** How long the pods must stay ready, because a container without a probe is ready between two crashes. */
 const [stableMs, stableAfterCrashMs] = [5000, 30_000];
@@ -57,14 +63,11 @@ export async function concludeRelease(
   });
   const failure = await awaitTrial(context, result, options.timeoutMs);
   if (typeof failure === "string") return { outcome: "failed", message: failure, logLines: [] };
-  if (failure !== undefined) {
+  // An incomplete release is rolled back even if its pods run, because it may have closed the app's port or domain.
+  if (failure !== undefined || !result.isOk) {
     // Read the log first, because the rollback deletes the pod.
-    const conclusion = await failed(failure);
+    const conclusion = failure === undefined ? incompleteRelease : await failed(failure);
     return options.rollsBack === false ? conclusion : { ...conclusion, ...(await rollBack(context, result, options)) };
-  }
-  if (!result.isOk) {
-    const notRolledBack = "none of the changed services is failing";
-    return { outcome: "failed", message: "the release was not applied completely", logLines: [], notRolledBack };
   }
   const unchanged = result.preview.changes.flatMap(({ object, action }) => (action === "unchanged" ? object : []));
   // A repeated deploy changes nothing, but the interrupted one may not have seen its pods stay ready.
@@ -104,8 +107,7 @@ async function awaitWorkloads(
   const { api, clock, signal } = context;
   const serverNow = () => clock.now() + (result.trial?.clockOffsetMs ?? 0);
   const startedMs = serverNow();
-  // A failed apply may have used up the time and left a port closed. Pods that became ready during a second wait would
-  // prevent the rollback that reopens it.
+  // A failed apply may have used up the time and left a port closed, so a second wait must not delay its rollback.
   const deadlineMs = (!result.isOk && result.trial ? Date.parse(result.trial.startedAt) : startedMs) + timeoutMs;
   const reported = new Set<string>();
   for (let readySinceMs = startedMs; ; await sleep(clock, pollMs, signal)) {

@@ -240,3 +240,11 @@ scenario(
     expect(await shop.must("compose -p shop ps")).toContain("8080->4000");
   },
 );
+
+scenario("a commit whose new port cannot open is rolled back", async (shop, cluster) => {
+  await addSource(shop, composeFile(withLevel("web", "1", { ports: ["8080:80"] })));
+  await shop.must("create service loadbalancer other --tcp 8081:80 -n default");
+  const output = await pushFailing(shop, composeFile(withLevel("web", "1", { ports: ["8081:80"] })));
+  expect(output).toMatch(/rolled back to release 1.*cannot publish 8081/s);
+  expect(await cluster.respondent({ port: 8080, address: "node" })).toBe("shop/web");
+});

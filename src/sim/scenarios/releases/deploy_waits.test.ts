@@ -76,3 +76,15 @@ scenario("up waits for a built service's port only if the running version respon
     expect(await shop.must(probedPorts)).toBe(status === 404 ? "80" : "");
   }
 });
+
+scenario("a release whose pods run but whose new port cannot open is rolled back", async (shop, cluster) => {
+  await cluster.checkOut(checkout, composeFile(service("web", { ports: ["8080:80"] })));
+  await shop.must("deploy");
+  await shop.must("create service loadbalancer other --tcp 8081:80 -n default");
+  await cluster.checkOut(checkout, composeFile(service("web", { ports: ["8081:80"] })));
+  const { code, stderr } = await shop.run("deploy");
+  expect(code, stderr).toBe(1);
+  expect(stderr).toContain("Rolled back");
+  await cluster.sleep(200);
+  expect(await cluster.respondent({ address: "node", port: 8080 })).toBe("shop/web");
+});
