@@ -42,7 +42,7 @@ export interface Bundle {
    * applies only to the services that already start their new pod first.
    */
   readonly overlapsVersions?: boolean | "ifNew" | "asRunning" | undefined;
-  /** The workloads whose running pods are known to listen on their `assumedPort` (see plan/rolling_updates.ts). */
+  /** The workloads whose running pods listen on their declared port (see `assumedPort` in plan/rolling_updates.ts). */
   readonly listeningWorkloads?: readonly string[] | undefined;
   /** The hostname that the user gave with `wherry deploy --host`. */
   readonly domain?: string | undefined;

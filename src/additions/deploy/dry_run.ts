@@ -131,7 +131,7 @@ class DryRun {
     const changes = this.#changesOf(results);
     const decisions = new Map<Step, Decision>();
     for (const [step, { decision }] of resultsByStep) if (decision !== undefined) decisions.set(step, decision);
-    // A failed first build leaves an empty record.
+    // A failed first build leaves an empty deployment record, so check the record's contents.
     const isFirstDeploy = !observed.record?.objects.length && !observed.record?.services.length;
     const generalNotes = isFirstDeploy ? (bundle?.generalNotes ?? []) : [];
     const preview: Preview = {

@@ -68,8 +68,8 @@ export async function readSettings(api: RestClient, { name, namespace }: Project
 }
 
 /**
- * A rollback to a release without settings leaves the newer Secret behind. Only its directories are still valid then,
- * because the other settings have been rolled back.
+ * Drops the settings that a rollback has undone. A rollback to a release without settings leaves the newer Secret
+ * behind, and only its `directories` field is still valid.
  */
 export async function withoutOutdated(
   api: RestClient,
@@ -81,7 +81,10 @@ export async function withoutOutdated(
   return entry?.isOrphan ? { variables: {}, directories: settings.directories } : settings;
 }
 
-/** `down` deletes the Secret. The releases stay as long as the project has data, which may need a saved password. */
+/**
+ * Reads the settings from the last release, because `compose down` deletes the settings Secret. The releases stay as
+ * long as the project has data, which may need a saved password.
+ */
 async function settingsOfLastRelease(api: RestClient, project: ProjectName): Promise<SavedSettings | undefined> {
   const id = { type: "compose", ...project } as const;
   const release = (await readReleases(api, id)).find(({ isSaved }) => isSaved);

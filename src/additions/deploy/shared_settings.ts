@@ -15,8 +15,9 @@ interface DeployedSettings extends DomainOptions {
 }
 
 /**
- * Adds the settings Secret to a project's bundle. A Compose project without a domain does not get a new one, so that
- * `wherry compose up` takes its variables from .env. Nothing is added for a user who may not read Secrets.
+ * Adds the settings Secret to a project's bundle. A Compose project without a domain gets the Secret only if it already
+ * exists, so that `wherry compose up` takes its variables from .env. Nothing is added for a user who may not read
+ * Secrets.
  */
 export async function withSettings(
   api: RestClient,

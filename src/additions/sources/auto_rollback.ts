@@ -50,7 +50,8 @@ export async function nextTrial(
   const isRecorded = applied === undefined || applied.hasRelease === true;
   const fallback = isRecorded && releases[0]?.outcome === "deployed" ? releases[0] : undefined;
   if (workloads.length === 0) return undefined;
-  // A tag can have moved since that release. Check now, because the commit replaces these pods.
+  // An image tag may have moved since the fallback release. Check the pods' images now, because the commit replaces
+  // these pods.
   const migration = fallback && newImageOnVolume(workloads, fallback, (await listEvidence(attempt, id)).objects);
   return {
     startedAt: rfc3339(attempt.clock.now()),

@@ -22,7 +22,10 @@ interface Loop {
 const storeRetryDelayMs = 5000;
 /** The maximum interval between workload health checks, regardless of the repository's poll interval. */
 const workloadCheckIntervalMs = 60_000;
-/** The interval during a trial. A container that restarts at once counts as failing for only ten seconds. */
+/**
+ * The interval while a new commit can be rolled back. It is short, because a container that restarts at once counts as
+ * failing for only ten seconds.
+ */
 const trialCheckIntervalMs = 5000;
 
 export class Poller {

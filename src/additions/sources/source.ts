@@ -201,8 +201,8 @@ const AwaitedJob = z.object({ object: SourceObject, uid: z.string(), missingSinc
 export type AwaitedJob = z.infer<typeof AwaitedJob>;
 
 /**
- * The period in which a new commit's workloads are monitored for failure (see trial.ts). If the workloads never start
- * running, the trial continues into the next commit.
+ * The period in which a new commit's workloads are monitored for failure (see deploy/releases/trial.ts). If the
+ * workloads never start running, the trial continues into the next commit.
  */
 const OpenTrial = z.object({
   startedAt: z.string(),
@@ -259,7 +259,7 @@ export const SourceStatus = z.object({
   applying: Commit.optional(),
   /**
    * An apply that started but must be retried. `stops` identifies the services that were already stopped when it
-   * started (see stops.ts).
+   * started (see deploy/releases/stops.ts).
    */
   unfinished: z.object({ commitId: z.string(), revision: z.string(), stops: z.array(z.string()) }).optional(),
   /** The last apply. If it failed, it is not repeated until the commit or the revision changes. */
@@ -269,7 +269,7 @@ export const SourceStatus = z.object({
       revision: z.string(),
       at: z.string(),
       error: Failure.optional(),
-      /** Whether the releases include this apply. They do not if an earlier version of Wherry has made it. */
+      /** Whether this apply is recorded as a release. Earlier versions of Wherry recorded no releases. */
       hasRelease: z.boolean().optional(),
     })
     .optional(),

@@ -59,7 +59,7 @@ export class SourceSync {
     return this.#state.status.rollouts?.some(({ isFailing }) => !isFailing) === true;
   }
 
-  /** Whether the applied commit's trial awaits its verdict. */
+  /** Whether the applied commit's pods are still monitored, and have neither passed nor failed. */
   get hasOpenTrial(): boolean {
     const { trial, unfinished } = this.#state.status;
     return trial !== undefined && !trial.hasPassed && (trial.failure ?? unfinished) === undefined;

@@ -7,7 +7,7 @@ import { type PolicyInputs, restricts, rulesOf } from "../../../policy/policy_pl
 import { type PolicyRule, type RuleSets, ruleText } from "../../../policy/rule_text.ts";
 import type { EgressPolicy } from "../operations.ts";
 
-/** Never called, because `withoutPods` removes everything that needs a set. */
+/** Never called, because `withoutPods` removes everything that needs an nftables set. */
 const noSets: RuleSets = { pods: () => "", namedPort: () => "" };
 
 /** Returns undefined if no policy restricts the egress of a pod without labels. */

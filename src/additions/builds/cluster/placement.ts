@@ -32,7 +32,9 @@ function problemOf({ node, status }: Candidate): string | undefined {
   return taint === undefined ? status.problem : `it has the taint ${taint.key}`;
 }
 
-/** A busy node does not count, because its build frees memory and disk space before the next one starts. */
+/**
+ * Always false for a node that is building, because its build frees memory and disk space before the next one starts.
+ */
 const lacksResources = ({ status }: Candidate) => status.builds === 0 && status.freeMemoryBytes < minMemoryBytes;
 
 /**

@@ -8,7 +8,10 @@ import { imageMentions } from "../node/base_images.ts";
 import type { RegistryLogin } from "../operations.ts";
 import type { BuildSpec } from "../protocol.ts";
 
-/** Bounds the work for a large Dockerfile or Secret, because each repository is compared with each key. */
+/**
+ * Bounds the work for a large Dockerfile or Secret, because each repository is compared with each of the Secrets'
+ * registry entries.
+ */
 const maxRepositories = 64;
 
 /**

@@ -66,8 +66,8 @@ export async function recordLeftover(client: Client, build: RecordedBuild): Prom
 }
 
 /**
- * Whether an image that was built earlier may have been removed. An old, unused image counts even if it is recorded,
- * because it stays in the record until the last node has removed it.
+ * Whether an image that was built earlier may have been removed. This is true for an old, unused image even if it is
+ * recorded, because it stays in the record until the last node has removed it.
  */
 export async function isRemovedImage(client: Client, build: RecordedBuild): Promise<boolean> {
   const { images } = await readRecord(client, build);

@@ -6,7 +6,9 @@ interface DockerConfig {
 }
 
 const base64 = (text: string) => Buffer.from(text).toString("base64");
-/** Docker rejects the entire config if a user name is empty, which it may be beside an identity token. */
+/**
+ * Docker rejects the entire config if a user name is empty, and a login with an identity token may have no user name.
+ */
 const authOf = ({ username, password }: RegistryLogin) => (username === "" ? "" : base64(`${username}:${password}`));
 const keyOf = ({ registry }: RegistryLogin) => (registry === "docker.io" ? "https://index.docker.io/v1/" : registry);
 

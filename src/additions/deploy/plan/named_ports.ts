@@ -1,6 +1,7 @@
 /**
  * Keeps the old pods of a Compose service reachable during a rolling update that changes the container port. Each
- * version gives its port the same name. From the first change on, the Services and the NetworkPolicy use that name.
+ * version gives its port the same name. Once the port number has changed, the Services and the NetworkPolicy refer to
+ * the port by that name.
  */
 import type { AnyObject } from "../../../client/rest/object.ts";
 import { isRecord } from "../../../lib/record.ts";
@@ -15,7 +16,7 @@ const namedPortOf = (workload: AnyObject) =>
   containerPorts(workload).find(({ name }) => name === imagePortName)?.containerPort;
 const isTcp = ({ protocol = "TCP" }: { readonly protocol?: unknown }) => protocol === "TCP";
 
-/** Names the workload's port, if `ports` is a single number and the name is still free. */
+/** Names the workload's port, if `ports` has exactly one number and no port has the name yet. */
 export function withNamedPort(workload: Manifest, ports: readonly unknown[]): Manifest {
   const [containerPort] = ports;
   if (ports.length !== 1 || typeof containerPort !== "number" || namedPortOf(workload.object) !== undefined)

@@ -51,7 +51,7 @@ export async function readCompose(input: DeployInput, paths: readonly string[]):
 
 /** Converts a Dockerfile to the objects of an app with one service. */
 export async function readDockerfileApp(input: DeployInput, path: string): Promise<ReadResult> {
-  // The project already declares the port, which a Compose file would accept only together with a domain.
+  // Omit the port option, because the converter rejects it without a domain. The generated project declares the port.
   const options = { ...input, port: undefined };
   try {
     const project = dockerfileProject({

@@ -28,8 +28,9 @@ export interface DeployInput extends DomainOptions {
   /** Reads only files of this type (default: Compose if there is a Compose file). */
   readonly type?: InputType | undefined;
   /**
-   * If true, the Dockerfile is deployed, whatever other files there are. If false, or if only `type` is set, it never
-   * is, so that a project whose Compose file was deleted does not turn into a different app.
+   * If true, the Dockerfile is deployed, whatever other files there are. If false, or if this is undefined and `type`
+   * is set, the Dockerfile is never deployed, so that a project whose Compose file was deleted does not turn into a
+   * different app.
    */
   readonly isDockerfileApp?: boolean | undefined;
   /** The images that were built for `ReadResult.builds`. A service that has none yet gets a placeholder. */

@@ -121,7 +121,8 @@ export async function writeContent(
 /**
  * Keeps releases from using up a quota of Secrets, which would block every later deploy. Deletes the Secrets of the
  * oldest releases until the next deploy could replace each of its Secrets and add one. Throws if that is not enough.
- * Failed builds go first. A failed build, which has no `content`, displaces only other failed builds.
+ * The Secrets of failed builds are deleted first. A failed build, which has no `content`, displaces only other failed
+ * builds.
  */
 async function ensureQuota(api: RestClient, id: DeploymentId, content: ReleaseContent | undefined): Promise<void> {
   const quotas = await readAnyList(api, resourceQuotaKind, id.namespace, {}).catch(undefinedIfHidden);

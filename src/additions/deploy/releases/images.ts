@@ -19,8 +19,8 @@ export interface PinnedManifest {
 }
 
 /**
- * `objects` are the live workloads and pods, or empty if the pods restart in any case. Throws DeployError if a node no
- * longer has an image.
+ * Returns the manifest with the release's images. `objects` lists the live workloads and pods, so that unchanged pods
+ * are kept. Pass an empty list if the pods restart anyway. Throws DeployError if a node no longer has an image.
  */
 export async function withReleaseImages(
   manifest: Manifest,

@@ -102,7 +102,10 @@ function completedServices({ images, completed = [] }: Release, objects: readonl
   });
 }
 
-/** Adds what only the pods show, because a deploy can finish before its containers start or exit. */
+/**
+ * Adds the pods' image IDs and the completed services to the release. This is a separate step, because a deploy can
+ * finish before its containers start or exit.
+ */
 export const withPodStates = (release: Release, objects: readonly LiveObject[]): Release => ({
   ...release,
   images: withImageIds(release.images, objects),

@@ -51,7 +51,7 @@ export interface StartedTrial extends Trial {
 }
 
 export class ReleaseRecorder {
-  /** Set when a user's release has started. A Git source starts its own trials. */
+  /** The check of the new pods (see trial.ts). `start` sets it, except for a Git source, which runs its own trials. */
   trial: StartedTrial | undefined;
   /** The deploy's events, which become the release's log. */
   readonly events: DeployEvent[] = [];
@@ -158,7 +158,10 @@ export class ReleaseRecorder {
     };
   }
 
-  /** The bundle's workloads that have not passed the previous trial, except for the steps that a rollback skips. */
+  /**
+   * The bundle's workloads that have not passed the previous trial, except for the one-shot steps that a rollback
+   * skips.
+   */
   #stillOnTrial(previous: Release | undefined): ObjectRef[] {
     const titles = (previous?.onTrial ?? []).map(titleOfObject);
     return this.#bundle.manifests

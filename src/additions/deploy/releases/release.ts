@@ -40,7 +40,10 @@ export const Release = z.object({
   outcome: z.enum(["unfinished", "deployed", "failed"]),
   /** Set if the release failed while its images were built, so nothing was applied. */
   isFailedBuild: z.optional(z.boolean()),
-  /** The workloads that have not passed the release's trial yet. A Git source lists them in its status instead. */
+  /**
+   * The workloads that have not passed the release's trial (see trial.ts) yet. A Git source lists them in its status
+   * instead.
+   */
   onTrial: z.optional(z.array(TrialWorkload).check(z.maxLength(maxTrialWorkloads))),
   /** Set if the release was applied completely, but a workload in `onTrial` failed. It quotes no logs. */
   failure: z.optional(text(maxFailureLength)),
@@ -73,7 +76,7 @@ export function parseReleases(stored: unknown): Release[] {
   }
 }
 
-/** Leaves out failed builds. The first release of the result is the one that the cluster has. */
+/** Leaves out failed builds. The first release of the result is the current release. */
 export const appliedReleases = (releases: readonly Release[]): Release[] =>
   releases.filter(({ isFailedBuild }) => !isFailedBuild);
 

@@ -68,7 +68,7 @@ export async function prepareRollback(
   const objects = content.objects.map((object) => ({ source: `release ${release.number}`, object }));
   const project = type === "compose" ? name : undefined;
   const { services, declared } = content;
-  // If the running release replaced its services without a pause, so does the rollback.
+  // If the running release used rolling updates, so does the rollback.
   const [current = release] = appliedReleases(releases);
   const overlapsVersions: Bundle["overlapsVersions"] =
     content.overlapsVersions ??

@@ -1,6 +1,6 @@
 /**
- * Runs on the leader, and checks the releases that are on trial, because `compose up` and the console do not wait for
- * the result. It changes only their outcome.
+ * Runs on the leader, and checks the pods of new releases (their "trial", see trial.ts), because `compose up` and the
+ * console do not wait for the result. It updates a release's outcome, and never rolls back.
  */
 import type { Informer } from "../../../client/informer.ts";
 import type { RestClient } from "../../../client/rest/api_connection.ts";

@@ -37,7 +37,7 @@ export async function checkTrial(
   const [nowMs, appliedMs] = [context.clock.now(), applied?.atMs ?? 0];
   const workloads = (release.onTrial ?? []).map((one) => ({ ...one, namespace: id.namespace }));
   const live = await readWorkloads(context.api, workloads, nowMs);
-  // A failed release has not recovered while one of its servers stays exited.
+  // A failed release has not recovered while a service with a port stays exited, even with code 0.
   const rollouts = rolloutsOf(live, rfc3339(appliedMs), nowMs, { portsMustServe: release.failure !== undefined });
   const verdict = verdictOf({ workloads }, rollouts, live, nowMs - appliedMs);
   // A workload that was stopped or deleted no longer fails, but has not recovered.

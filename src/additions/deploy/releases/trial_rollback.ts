@@ -1,4 +1,4 @@
-/** Rolls back a release that has failed its trial, unless the data may have been migrated. */
+/** Rolls back a release whose new pods have failed (see trial.ts), unless the data may have been migrated. */
 import { anyObject } from "../../../client/rest/object.ts";
 import { configMapKind } from "../../../kinds/core/config_map.ts";
 import { persistentVolumeClaimKind } from "../../../kinds/core/persistent_volume_claim.ts";

@@ -87,7 +87,10 @@ export async function readWorkloads(
  */
 const startupGraceMs = 45_000;
 
-/** With `portsMustServe`, a Compose service with a port must keep running even if the cluster has not built it. */
+/**
+ * Returns the workloads that are failing or not ready. A built Compose service with a port fails if it exits with 0.
+ * `portsMustServe` extends that rule to services that the cluster has not built.
+ */
 export function rolloutsOf(
   workloads: readonly LiveWorkload[],
   appliedAt: string,
@@ -111,7 +114,7 @@ export function rolloutsOf(
 
 const exitedServerMessage = 'it has a port, but has exited with 0. If it is a one-shot step, set restart: "no"';
 
-/** Whether a Compose service that is expected to serve without a pause has completed instead. */
+/** Whether a Compose service that is expected to keep running has exited with 0. */
 function isExitedServer({ object, health }: LiveWorkload, portsMustServe: boolean): boolean {
   const isServer = portsMustServe && containersOf(object).some(({ ports }) => ports?.length);
   if (!isServer && !mustKeepRunning(fieldOf(object, "spec", "minReadySeconds"), containersOf(object))) return false;

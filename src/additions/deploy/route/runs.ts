@@ -1,6 +1,6 @@
 /**
- * Tracks this server's "runs": deploy, remove, stop and start operations, each with its events. A run continues if the
- * client disconnects. A client that gave its run an ID can reconnect and replay the events.
+ * Tracks this server's "runs": deploy, rollback, remove, stop and start operations, each with its events. A run
+ * continues if the client disconnects. A client that gave its run an ID can reconnect and replay the events.
  */
 import type { Clock, Timer } from "../../../env/clock.ts";
 import type { ApplyEvent } from "./protocol.ts";

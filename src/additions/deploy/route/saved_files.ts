@@ -59,7 +59,9 @@ export function savedPartOf({ allow, digest, prune, recreate, ...saved }: Deploy
   return saved;
 }
 
-/** Returns the builds of the saved request. Empty if that is missing or damaged, or if the user may not read it. */
+/**
+ * Returns the builds of the saved request. Empty if the request is missing or damaged, or if the user may not read it.
+ */
 export async function savedBuilds(api: RestClient, saved: SavedName): Promise<readonly SavedBuild[]> {
   const secret = await findObject(api, pathOf(saved)).catch(undefinedIfHidden);
   try {

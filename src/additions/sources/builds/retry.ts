@@ -4,7 +4,7 @@ import { BuildFailed, type FailureReason } from "../../builds/protocol.ts";
 import { DeployError } from "../../deploy/context.ts";
 import { SourceError } from "../source_error.ts";
 
-/** The number is limited, because the build itself may be what takes its node down. */
+/** Attempts are limited, because the build itself may be the cause of its node's failure. */
 const maxAttempts = 10;
 const firstDelayMs = 5000;
 const maxDelayMs = 600_000;

@@ -14,7 +14,7 @@ export const StoredBuilds = z.object({
   images: z.array(z.object({ signature: z.string(), built: BuiltImage, isApplied: z.boolean() })),
   /** The log of the last finished build. */
   log: BuildLog.optional(),
-  /** The ID of the last build before the last apply. */
+  /** The ID of the newest build at the time of the last apply. Later releases do not store that build's log again. */
   releasedBuild: z.string().optional(),
 });
 export type StoredBuilds = z.infer<typeof StoredBuilds>;

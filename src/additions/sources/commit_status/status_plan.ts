@@ -36,8 +36,8 @@ function appliedStatus({ status, pausedBy }: SourceState, before: Statuses): Com
   const commit = applied.commit.id;
   if (applied.error !== undefined) return { commit, ...outcomeOfFailure(applied.error) };
   const previous = before.find((one) => one.commit === commit);
-  // A status describes the deployment. A later outage, such as a failed node, does not change it. A Job, such
-  // as a slow migration, is a part of the deployment even if it ends after the trial.
+  // A status describes the deployment. A later outage, such as a failed node, does not change it. A Job, such as a slow
+  // migration, is a part of the deployment even if it ends after the period for an automatic rollback (`trial`).
   const hasFailedJob = rollouts.some(({ object, isFinal }) => object.kind === "Job" && isFinal);
   if (previous?.state === "success" && trial === undefined && !hasFailedJob) return previous;
   if (error?.commit?.id === commit) return { commit, ...outcomeOfFailure(error) };

@@ -80,7 +80,7 @@ export class CommitFiles {
       this.#loadedPaths.push(root);
       return selection;
     }
-    // Leave the other half for the files that the reader requests.
+    // Use half of the limits, and leave the rest for the files that the reader requests.
     const half = { bytes: this.#limits.bytes / 2, files: this.#limits.files / 2 };
     const candidates = this.#tree.select(this.#path, half, mayBeDeployed);
     if (candidates !== undefined) return candidates;

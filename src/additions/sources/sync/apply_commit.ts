@@ -132,7 +132,7 @@ export async function applyCommit(
       revision,
       at,
       error: result.isOk ? undefined : failureOf(failure, secrets, commit),
-      // An apply that changes nothing is not a release, so the previous apply decides.
+      // An apply that changes nothing is not a release, so it keeps the previous apply's value.
       hasRelease: result.release !== undefined || before === undefined || before.hasRelease,
     },
     history: [{ commit, at, isOk: result.isOk, release: result.release }, ...history].slice(0, historyLength),

@@ -50,8 +50,8 @@ export async function checkWorkloads(state: SyncState, { api }: Attempt): Promis
 }
 
 /**
- * Checks the applied commit's trial, the period in which it may still be rolled back (see trial.ts). Ends the trial
- * if the workloads run, and rolls the commit back if they fail.
+ * Checks the applied commit's trial, the period in which it may still be rolled back (see deploy/releases/trial.ts).
+ * Ends the trial if the workloads run, and rolls the commit back if they fail.
  */
 export async function checkTrial(
   state: SyncState,
@@ -87,7 +87,10 @@ export async function checkTrial(
   state.update({ trial: undefined });
 }
 
-/** Reads the stored values, because a new leader may not have loaded the applied commit. */
+/**
+ * Returns the values to mask. Generated passwords are read from their Secret, because a new leader may not have loaded
+ * the applied commit.
+ */
 async function readSecrets(state: SyncState, source: StoredSource, { api }: Attempt) {
   const { deployment } = state.status;
   if (deployment?.type === "compose") state.addGeneratedValues(await storedValues(api, deployment));

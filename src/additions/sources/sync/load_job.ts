@@ -105,7 +105,7 @@ export class LoadJob {
       cache: state,
       mayBeLost: (image) => !isApplied && mayBeLost(state.status, commit.id, image),
       beforeBuild: async (service) => {
-        // A poll stores the images that are already built, so that the next leader would not build them again.
+        // Trigger a poll, which stores the images built so far, so that a new leader does not build them again.
         if (this.build !== undefined) state.context.wake(source);
         else if (isApplied || !(await isBuildable())) throw new BuildNotAllowed();
         this.#beginBuild(unbuilt).services.push(service);

@@ -109,7 +109,7 @@ export class WebhookReceiver {
     };
     let response = unauthorized();
     await updateSource(client, read, ({ webhook, pausedBy }) => {
-      // Check both again, because the cache may be out of date.
+      // Check the secret and the fingerprint again, because the cache may be out of date.
       if (webhook?.secret !== secret || webhook.fingerprints.includes(fingerprint)) {
         response = webhook?.secret === secret ? repeated() : unauthorized();
         return {};

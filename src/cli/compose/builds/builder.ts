@@ -72,7 +72,10 @@ function reasonInFiles({ project, images }: ComposeDeployment, builds: readonly 
   );
 }
 
-/** Returns undefined for a failed step or an exceeded limit. A build without limits could then take the node down. */
+/**
+ * Returns why the local Docker should retry the build. Returns undefined after a failed step or an exceeded resource
+ * limit, because repeating that build without limits could take the node down.
+ */
 function reasonInError(error: unknown): string | undefined {
   if (error instanceof BuildFailed) {
     // The user's Docker may have the base image, or a login for its registry.

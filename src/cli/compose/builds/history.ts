@@ -104,7 +104,10 @@ export function recordBuilds(
   });
 }
 
-/** Call this after a deploy. Without it, `up` would bring back a build that a later rollback has replaced. */
+/**
+ * Marks the builds that are now deployed. Call this after a deploy. Otherwise, `up` would bring back a build that a
+ * later rollback has replaced.
+ */
 export function markDeployedBuilds(api: RestClient, project: ProjectName): Promise<void> {
   return update(api, project, ({ entries, deployedImage }) =>
     entries.map((entry) =>
