@@ -72,11 +72,11 @@ export interface ReleaseLogs {
 function compressBuildLog(buildLog: string, maxBytes: number): string {
   const bytes = Buffer.from(buildLog);
   if (bytes.length <= maxBytes) return gzipSync(bytes).toString("base64");
-  const wholeLines = bytes
+  const completeLines = bytes
     .subarray(bytes.length - maxBytes)
     .toString()
     .replace(/^[^\n]*\n/, "");
-  return gzipSync(`(earlier lines were not stored)\n${wholeLines}`).toString("base64");
+  return gzipSync(`(earlier lines were not stored)\n${completeLines}`).toString("base64");
 }
 
 /** Stores the logs, and the content unless it is undefined or too large. Returns whether the content was stored. */

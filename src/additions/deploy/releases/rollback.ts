@@ -83,9 +83,9 @@ export async function prepareRollback(
   // A Compose service's template changes with its variables and files, so only manifests need a restart.
   const configs = project === undefined ? storedBundle.manifests.filter(isConfig) : [];
   await live.get(configs);
-  const outdated = configs.length === 0 ? [] : workloadsWithChangedConfig(storedBundle.manifests, live.objects);
-  const restarted = outdated.filter((one) => replacesPods(one) && request.pins?.(one) !== false);
-  notes.push(...outdated.filter((one) => !restarted.includes(one)).map(restartNote));
+  const staleWorkloads = configs.length === 0 ? [] : workloadsWithChangedConfig(storedBundle.manifests, live.objects);
+  const restarted = staleWorkloads.filter((one) => replacesPods(one) && request.pins?.(one) !== false);
+  notes.push(...staleWorkloads.filter((one) => !restarted.includes(one)).map(restartNote));
   const mustRecreate = (manifest: Manifest) => restarted.some((one) => keyOf(refOf(one)) === keyOf(refOf(manifest)));
   // Apply the workloads last, so that new pods get the restored values.
   const rank = (one: Manifest) => Number(configs.length > 0 && isTopWorkload(one));

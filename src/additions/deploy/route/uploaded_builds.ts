@@ -82,8 +82,8 @@ export async function runBuilds(context: DeployContext, plan: BuildPlan, send: (
   const sendLog = (text: string) => {
     if (streamedLength > maxStreamedLength) return;
     streamedLength += text.length;
-    const isCut = streamedLength > maxStreamedLength;
-    send({ type: "build", text: isCut ? "The log is too long to follow. The release stores its end.\n" : text });
+    const isTruncated = streamedLength > maxStreamedLength;
+    send({ type: "build", text: isTruncated ? "The log is too long to follow. The release stores its end.\n" : text });
   };
   try {
     const result = await buildServices(context, {

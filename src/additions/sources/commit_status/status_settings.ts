@@ -30,8 +30,8 @@ export async function enableCommitStatus(
     token: request.token,
     ca: request.ca ?? credentials.ca,
   };
-  const continues = old?.apiUrl === target.apiUrl && old.context === target.context;
-  let statuses = (continues ? source.statusReports?.statuses : undefined) ?? [];
+  const isSameTarget = old?.apiUrl === target.apiUrl && old.context === target.context;
+  let statuses = (isSameTarget ? source.statusReports?.statuses : undefined) ?? [];
   const newest = currentStatuses(source, statuses).at(-1);
   if (newest !== undefined) {
     const status = { ...withPipeline(newest, statuses), ref: spec.ref };

@@ -34,8 +34,8 @@ export class CommitLoader {
 
   /** Returns the newest commit, or why it has no images. Returns undefined while it is being built. */
   async newest(source: StoredSource, attempt: Attempt): Promise<LoadedCommit | RejectedCommit | Failure | undefined> {
-    const started = this.#job?.source;
-    if (started && (started.rebuildId !== source.rebuildId || !equalJson(started.definition, source.definition)))
+    const jobSource = this.#job?.source;
+    if (jobSource && (jobSource.rebuildId !== source.rebuildId || !equalJson(jobSource.definition, source.definition)))
       await this.cancel("the source was changed");
     await this.#collect(source, attempt);
     const ref = await newestCommit(this.#state.context, source.definition, attempt.signal);

@@ -72,20 +72,20 @@ export class WebhookReceiver {
 
   async #receiveFor(name: string, request: Request): Promise<Response> {
     const event = readEvent(request.headers);
-    const known = await this.#useStore(() => this.#readCached(name));
+    const cachedWebhook = await this.#useStore(() => this.#readCached(name));
     // Read the body even if there is no webhook, so that the response is the same as for a wrong secret.
-    const verifier = createVerifier(event.provider, request.headers, known?.secret ?? "none");
+    const verifier = createVerifier(event.provider, request.headers, cachedWebhook?.secret ?? "none");
     const body = await this.#bodies.read(request, verifier.update);
     const fingerprint = verifier.finish();
-    if (known === undefined || fingerprint === undefined) return unauthorized();
-    if (known.fingerprints.includes(fingerprint)) return repeated();
-    const ignored = reasonToIgnore(event, body, known.ref);
+    if (cachedWebhook === undefined || fingerprint === undefined) return unauthorized();
+    if (cachedWebhook.fingerprints.includes(fingerprint)) return repeated();
+    const ignored = reasonToIgnore(event, body, cachedWebhook.ref);
     const queue = this.#queueOf(name);
     if (ignored !== undefined && !queue.ignoredEvents.take()) return respond(200, ignored);
     if (ignored === undefined && !queue.pushes.take())
       return respond(429, "the source receives too many pushes. The next poll finds this one", { "retry-after": "1" });
     const delivery = { provider: event.provider, fingerprint, ignored };
-    const stored = this.#useStore(() => queue.last.then(() => this.#store(name, known.secret, delivery)));
+    const stored = this.#useStore(() => queue.last.then(() => this.#store(name, cachedWebhook.secret, delivery)));
     queue.last = stored.catch(() => undefined);
     return stored;
   }
