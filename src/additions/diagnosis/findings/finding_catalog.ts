@@ -36,7 +36,7 @@ const apps = {
   ServiceWithoutEndpoints: check("medium", "A published Service selects no pod", "Correct its selector"),
   RouteClosed: check("high", "An Ingress is [closed](ingress-annotations.md#closed-routes)", "Change its annotations"),
   AppsNotChecked: check("low", "The apps could not be read", "`wherry auth can-i --list`"),
-  SourceFails: alert("medium", "A [Git source](../guides/git-sources.md#states) cannot be read, or its commit cannot be applied", showSource),
+  SourceFails: alert("medium", "A [Git source](../guides/git-sources.md#states) cannot be read, or its commit cannot be built or applied", showSource),
   SourceWaits: alert("medium", "A source's commit has hazards", "Push another commit, or run `wherry source approve`"),
   SourceDegraded: alert("medium", "A source's commit is applied, but its rollout, pods or Jobs fail", "Revert the commit"),
   SourceRolledBack: alert("medium", "A source's commit failed, and [was rolled back](../guides/releases.md#automatic-rollback)", "Push a fix"),
