@@ -19,10 +19,11 @@ import type { SourceStatus, Trial } from "./source.ts";
 import type { StoredSource } from "./stored_source.ts";
 
 /**
- * Returns the trial for a commit that is about to be applied, or undefined if no workload changes. If the previous
- * commit is not running successfully, its trial continues, so that the fallback is still a release that worked. An
- * open trial also continues if no workload changes, because its pods can still fail. Otherwise the new
- * trial also watches the open trial's workloads.
+ * Returns the trial (the period in which a failure causes a rollback) for a commit that is about to be applied. Returns
+ * undefined if there is no workload, Service or Ingress to watch. If the previous commit is not running successfully,
+ * its trial continues, so that the fallback is still a release that worked. An open trial also continues if the commit
+ * changes none of those objects, because that trial's pods can still fail. Otherwise the new trial also watches the
+ * open trial's workloads.
  */
 export async function nextTrial(
   attempt: Attempt,

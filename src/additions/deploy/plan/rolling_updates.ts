@@ -1,7 +1,8 @@
 /**
  * Rewrites a stateless Compose service to use a rolling update, so that its old pod serves requests until the new pod
- * accepts connections. By default, Compose stops a container before it starts the replacement. A service that
- * cannot overlap gets only the port probe if it is built or has the domain, so that it fails if it does not listen.
+ * accepts connections. By default, Compose stops a container before it starts the replacement. A service "overlaps" if
+ * both pods may run at once. A service that cannot overlap still gets a TCP startup probe if it is built or serves the
+ * app's domain, so that its release fails if it does not listen.
  */
 
 import type { AnyObject } from "../../../client/rest/object.ts";
@@ -71,7 +72,7 @@ const runsBuiltImage = ({ object }: Manifest) =>
 const overlapsAllServices = (observed: Observed, bundle: Bundle) =>
   bundle.overlapsVersions === true || isOverlappingProject(observed, bundle);
 
-/** Whether a service that stops before its replacement starts is ready only when its port accepts connections. */
+/** Whether a service without rolling updates still gets a TCP startup probe. */
 function mustListen(observed: Observed, bundle: Bundle, manifest: Manifest): boolean {
   // A port on the host's loopback address is often a debugger's, and is usually closed.
   if (usesHostPorts(manifest.object) || !overlapsAllServices(observed, bundle)) return false;

@@ -49,7 +49,10 @@ const [stableMs, stableAfterCrashMs] = [5000, 30_000];
 /** How long the API may be unavailable, for example during a leader change. */
 const maxOutageMs = 30_000;
 
-/** Call this after `applyBundle`, even if the apply had errors. */
+/**
+ * Waits for the release's pods, and rolls back if they or the apply have failed. Call this after `applyBundle`, even if
+ * the apply had errors.
+ */
 export async function concludeRelease(
   context: DeployContext,
   bundle: Bundle,
@@ -70,7 +73,7 @@ export async function concludeRelease(
     return options.rollsBack === false ? conclusion : { ...conclusion, ...(await rollBack(context, result, options)) };
   }
   const unchanged = result.preview.changes.flatMap(({ object, action }) => (action === "unchanged" ? object : []));
-  // A repeated deploy changes nothing, but the interrupted one may not have seen its pods stay ready.
+  // If this deploy repeats an interrupted deploy, the pods are unchanged but must still prove that they stay ready.
   const minStableMs = (await isEarlierReleaseOnTrial(context, result)) ? stableMs : 0;
   const otherFailure = await awaitWorkloads(context, result, unchanged, { ...options, minStableMs });
   if (typeof otherFailure === "string") return { outcome: "failed", message: otherFailure, logLines: [] };
