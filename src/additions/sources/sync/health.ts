@@ -153,7 +153,8 @@ export function withTrialFailure(state: SyncState, error: Failure): Failure {
   return { ...error, logLines, notRolledBack };
 }
 
-export function degradedFailure(state: SyncState, { definition }: StoredSource): Failure | undefined {
+export function degradedFailure(state: SyncState, source: StoredSource): Failure | undefined {
+  const { definition } = source;
   const failing = state.status.rollouts?.filter(({ isFailing }) => isFailing) ?? [];
   const [first] = failing;
   if (first === undefined) return undefined;
@@ -161,7 +162,7 @@ export function degradedFailure(state: SyncState, { definition }: StoredSource):
   const { kind, name, namespace } = first.object;
   const whyHint = `For the cause, run: ${command(["why", `${kind.toLowerCase()}/${name}`], namespace)}`;
   const error = new SourceError("Degraded", [...lines.slice(0, 10), whyHint].join("\n"));
-  return failureOf(error, definition, state.status.applied?.commit);
+  return failureOf(error, state.secretsOf(source), state.status.applied?.commit);
 }
 
 /**
