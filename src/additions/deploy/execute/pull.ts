@@ -20,6 +20,7 @@ import type { Manifest } from "../manifest.ts";
 import { deleteObject } from "../objects.ts";
 import type { Observed } from "../plan/plan.ts";
 import { dataOf, isOwnedBy, type PodTemplate, podTemplateOf } from "../plan/usage.ts";
+import { listAt } from "../record/workloads.ts";
 
 type Spec = PodTemplate["spec"];
 
@@ -38,7 +39,6 @@ const pullFinishedReasons = new RegExp(`^(${imagePulledReason}|CreateContainer|R
 const resourceChoices = [{ requests: { cpu: "1m", memory: "8Mi" }, limits: { cpu: "250m", memory: "32Mi" } }, {}];
 
 const containersOf = (spec: Spec | undefined) => [...(spec?.initContainers ?? []), ...(spec?.containers ?? [])];
-const listAt = (value: unknown, ...path: readonly string[]): unknown[] => [fieldOf(value, ...path) ?? []].flat();
 const placementOf = (spec: Spec | undefined) => canonicalJson([spec?.nodeSelector, spec?.affinity?.nodeAffinity]);
 
 /**

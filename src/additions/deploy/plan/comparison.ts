@@ -68,7 +68,10 @@ export function nextServices({ manifests, services }: Bundle, { objects }: Obser
       ];
       const interpolated = Object.keys(info.variables).filter((name) => info.variables[name]);
       const [fromEnvFiles, imageVolumes] = [info.fromEnvFiles?.slice(), info.imageVolumes?.slice()];
-      return { manifest, next: { ...service, mounts, interpolated, fromEnvFiles, imageVolumes } };
+      return {
+        manifest,
+        next: { ...service, mounts, interpolated, fromEnvFiles, imageVolumes, updateOrder: info.updateOrder },
+      };
     }),
   );
 }

@@ -171,6 +171,7 @@ function withStoredFields(
     interpolated: stored?.interpolated,
     fromEnvFiles: stored?.fromEnvFiles,
     imageVolumes: stored?.image === live.image ? stored.imageVolumes : undefined,
+    updateOrder: stored?.updateOrder,
     isRemoved: stored?.isRemoved,
   };
 }

@@ -84,6 +84,8 @@ export const RecordedService = z.object({
   fromEnvFiles: z.optional(z.array(z.string())),
   /** The VOLUME paths of the image, if the cluster has built it. */
   imageVolumes: z.optional(z.array(z.string())),
+  /** The Compose file's `deploy.update_config.order`. */
+  updateOrder: z.optional(z.string()),
   /** True if the service has several replicas, or had several before it was stopped. */
   isScaled: z.optional(z.boolean()),
   /** True if the service was removed from the files in an earlier deploy. */

@@ -82,13 +82,16 @@ function untouchedObjects(bundle: Bundle, { objects }: Observed, isApplied: (man
   );
 }
 
-function serviceInfoOf({ name, workload, mounts, interpolated = [], fromEnvFiles }: RecordedService): ServiceInfo {
+function serviceInfoOf(service: RecordedService): ServiceInfo {
+  const { name, workload, mounts, interpolated = [], fromEnvFiles, imageVolumes, updateOrder } = service;
   const variables = Object.fromEntries(interpolated.map((variable) => [variable, true]));
   return {
     name,
     workload,
     variables,
     fromEnvFiles,
+    imageVolumes,
+    updateOrder,
     mounts: mounts.filter((one) => one.backing.type !== "imageVolume"),
   };
 }

@@ -88,3 +88,19 @@ scenario("a release whose pods run but whose new port cannot open is rolled back
   await cluster.sleep(200);
   expect(await cluster.respondent({ address: "node", port: 8080 })).toBe("shop/web");
 });
+
+scenario("a rollback keeps stop-first for a service that the restored deploy had skipped", async (shop, cluster) => {
+  const checkOut = (level: string) => {
+    const settings = {
+      expose: [80],
+      environment: { LEVEL: level },
+      deploy: { update_config: { order: "stop-first" } },
+    };
+    return cluster.checkOut(checkout, composeFile(service("web", settings), service("api", settings)));
+  };
+  await checkOut("1");
+  await shop.must("deploy");
+  await checkOut("2");
+  for (const command of ["compose up -d api", "deploy", "rollback shop 2"]) await shop.must(command);
+  expect(await shop.must("get deployment web -n shop -o jsonpath={.spec.strategy.type}")).toBe("Recreate");
+});
