@@ -44,6 +44,8 @@ export interface Bundle {
   readonly overlapsVersions?: boolean | "ifNew" | "asRunning" | undefined;
   /** The workloads whose running pods listen on their declared port (see `assumedPort` in plan/rolling_updates.ts). */
   readonly listeningWorkloads?: readonly string[] | undefined;
+  /** The names of the saved variables that would get their value from .env instead. Each one is a hazard. */
+  readonly replacedByDotEnv?: readonly string[] | undefined;
   /** The hostname that the user gave with `wherry deploy --host`. */
   readonly domain?: string | undefined;
   /** What manages the deployment, such as a Git source (default: a user who applies it by hand). */

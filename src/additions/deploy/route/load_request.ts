@@ -1,6 +1,7 @@
 /** Turns the files of a deploy request into the objects to apply and the images to build. It changes nothing. */
 
 import type { RestClient } from "../../../client/rest/api_connection.ts";
+import { findObject } from "../../../client/rest/object.ts";
 import type { BuiltImages } from "../../compose/context.ts";
 import { treeBuildFiles } from "../builds/build_files.ts";
 import { type Bundle, resolveBundle } from "../bundle.ts";
@@ -9,11 +10,12 @@ import { type DeployContext, DeployError } from "../context.ts";
 import { readWithGenerated } from "../generated_values.ts";
 import type { PreviewOptions } from "../preview.ts";
 import type { Reader, ReadResult } from "../read/input.ts";
-import { readRecord } from "../record/store.ts";
+import { readRecord, undefinedIfHidden } from "../record/store.ts";
+import { settingsIn, settingsPath } from "../saved_settings.ts";
 import { withSettings } from "../shared_settings.ts";
 import type { DeployRequest } from "./protocol.ts";
 import { inputOf } from "./request.ts";
-import { type SavedName, savedBuilds, savedObjects } from "./saved_files.ts";
+import { type SavedName, savedObjects, savedRequest } from "./saved_files.ts";
 import { seededRandom } from "./seed.ts";
 import { type BuildPlan, planBuilds } from "./uploaded_builds.ts";
 
@@ -60,14 +62,15 @@ export async function loadRequest(
     const resolved = await resolveRequest(api, read, request);
     const bundle = read.isDockerfileApp ? await withExpectedVariables(api, resolved.bundle) : resolved.bundle;
     const host = read.domain && !read.isDockerfileApp ? `${read.domain.service}=${read.domain.host}` : request.host;
-    const complete = await withSettings(api, { ...bundle, generated }, read, { ...request, host });
+    const replacedByDotEnv = resolved.saved && (await findReplacedByDotEnv(api, resolved.saved, read, request));
+    const complete = await withSettings(api, { ...bundle, generated, replacedByDotEnv }, read, { ...request, host });
     return { ...resolved, bundle: complete, host, builds: read.builds ?? [] };
   };
   const bundleWith = async (images: BuiltImages) => (await load(images)).bundle;
   const { bundle, builds, saved, previous, host } = await load();
   const options: PreviewOptions = { previous, allow, prunes, howToPrune, mustRecreate: () => recreate };
   if (builds.length === 0) return { bundle, saved, host, options, bundleWith };
-  const earlier = request.builds ?? (saved === undefined ? [] : await savedBuilds(api, saved));
+  const earlier = request.builds ?? (saved && (await savedRequest(api, saved)))?.builds ?? [];
   const project = { bundle, builds, files: treeBuildFiles(input.files) };
   const buildPlan = await planBuilds(context, project, earlier, recreate);
   return { bundle: await bundleWith(buildPlan.images), saved, host, options, buildPlan, bundleWith };
@@ -87,6 +90,17 @@ async function withExpectedVariables(api: RestClient, bundle: Bundle): Promise<B
     };
   });
   return { ...bundle, services };
+}
+
+/** Lists the saved variables that the request omits and .env sets. An uploaded .env often has development values. */
+async function findReplacedByDotEnv(api: RestClient, saved: SavedName, read: ReadResult, request: DeployRequest) {
+  const fromDotEnv = read.variables.filter(
+    ({ name, isInEnvFile }) => isInEnvFile && request.variables?.[name] === undefined,
+  );
+  if (fromDotEnv.length === 0) return [];
+  const settings = settingsIn(await findObject(api, settingsPath(saved)).catch(undefinedIfHidden));
+  const variables = (settings ?? (await savedRequest(api, saved)))?.variables ?? {};
+  return fromDotEnv.map(({ name }) => name).filter((name) => Object.hasOwn(variables, name));
 }
 
 async function resolveRequest(api: RestClient, read: ReadResult, request: DeployRequest) {

@@ -10,14 +10,7 @@ import { fieldOf, isRecord } from "../../../lib/record.ts";
 import type { ObjectRef } from "../manifest.ts";
 import { limits } from "../read/input.ts";
 import { undefinedIfHidden } from "../record/store.ts";
-import {
-  type DeployRequest,
-  type SavedBuild,
-  savedFilesLabel,
-  savedFilesSecret,
-  savedObjectsKey,
-  savedRequestKey,
-} from "./protocol.ts";
+import { type DeployRequest, savedFilesLabel, savedFilesSecret, savedObjectsKey, savedRequestKey } from "./protocol.ts";
 import { parseRequest } from "./request.ts";
 
 const Objects = z.array(
@@ -59,15 +52,13 @@ export function savedPartOf({ allow, digest, prune, recreate, ...saved }: Deploy
   return saved;
 }
 
-/**
- * Returns the builds of the saved request. Empty if the request is missing or damaged, or if the user may not read it.
- */
-export async function savedBuilds(api: RestClient, saved: SavedName): Promise<readonly SavedBuild[]> {
+/** Returns undefined if the saved request is missing or damaged, or if the user may not read it. */
+export async function savedRequest(api: RestClient, saved: SavedName): Promise<DeployRequest | undefined> {
   const secret = await findObject(api, pathOf(saved)).catch(undefinedIfHidden);
   try {
-    return parseRequest(Buffer.from(String(fieldOf(secret, "data", savedRequestKey)), "base64")).builds ?? [];
+    return parseRequest(Buffer.from(String(fieldOf(secret, "data", savedRequestKey)), "base64"));
   } catch {
-    return [];
+    return undefined;
   }
 }
 

@@ -118,3 +118,14 @@ scenario("neither compose up nor a new source silently drops the console's domai
   const outcome = await shop.must(`source add ${await cluster.push("app", files)}`).catch(String);
   expect(outcome).toContain("blank:settings:shop");
 });
+
+for (const host of [undefined, "shop.example.com"])
+  scenario(`an uploaded .env replaces a saved variable only if confirmed (domain: ${host ?? "none"})`, async (shop) => {
+    const environment = { PROJECT: "shop", SERVICE: "web", LEVEL: "$LEVEL" };
+    const files = { ...composeFile(service("web", { expose: [80], environment })), ".env": "LEVEL=1" };
+    const request = { host, files: Object.entries(files).map(([path, text]) => ({ path, text })) };
+    expect(await deploy(shop, { ...request, variables: { LEVEL: "2" } })).toContain(succeeded);
+    expect(await deploy(shop, request)).toContain('"id":"blank:.env:LEVEL"');
+    expect(await deploy(shop, { ...request, allow: ["blank:.env:LEVEL"] })).toContain(succeeded);
+    expect((await preview(shop, request)).preview?.hazards).toEqual([]);
+  });

@@ -13,7 +13,22 @@ import { type Comparison, hazard, type ServiceChange, titleOfService } from "../
 import type { Hazard } from "../hazard.ts";
 
 export function blankHazards(comparison: Comparison): Hazard[] {
-  return [...comparison.changes.flatMap((change) => blankVariables(comparison, change)), ...blankKeys(comparison)];
+  return [
+    ...comparison.changes.flatMap((change) => blankVariables(comparison, change)),
+    ...blankKeys(comparison),
+    ...replacedVariables(comparison),
+  ];
+}
+
+function replacedVariables({ bundle: { replacedByDotEnv = [] } }: Comparison): Hazard[] {
+  return replacedByDotEnv.map((name) =>
+    hazard(
+      "blank",
+      [".env", name],
+      `the saved value of the variable ${name} would be replaced by its value in .env`,
+      `Set ${name} again, or upload the files with Edit on the project's page`,
+    ),
+  );
 }
 
 function blankKeys({ selected, liveOf }: Comparison): Hazard[] {
