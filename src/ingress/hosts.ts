@@ -32,8 +32,8 @@ function compareRegexes({ path: a }: HttpRoute, { path: b }: HttpRoute): number 
 
 /**
  * Builds one routing table for each host. The proxy consults only the most specific table, so each table also gets the
- * matching wildcard and host-less rules. Rules from namespaces that the host's owner excludes are left out. `fallbacks`
- * come after all rules.
+ * matching wildcard and host-less rules. If a namespace owns the host, the rules of other namespaces are included only
+ * if the owner allows them. `fallbacks` come after all rules.
  */
 export function ingressHosts(
   rules: readonly HostRoute[],
@@ -49,8 +49,8 @@ export function ingressHosts(
   for (const { host } of fallbacks) if (!byHost.has(host)) byHost.set(host, []);
   for (const routes of byHost.values()) routes.sort((a, b) => compareRoutes(a, b) || compareRegexes(a, b));
   const fallbacksByHost = Map.groupBy(fallbacks, ({ host }) => host);
-  // Also consider owned hosts that have no Ingress rules. They get a table of their own if their requests would
-  // otherwise fall through to another namespace's routes.
+  // Also consider hosts that a namespace owns but that have no Ingress rules. Such a host gets a separate table if its
+  // requests would otherwise fall through to another namespace's routes.
   return [...new Set([...byHost.keys(), ...owners.hosts()])].sort().flatMap((name) => {
     const candidates = [...new Set([name, name.replace(/^[^.]+/, "*"), ""])];
     const routes = [

@@ -126,7 +126,7 @@ export interface ClientCertificate {
   readonly verify: "on" | "optional" | "optional_no_ca" | "any";
   /**
    * Disconnects a client without a valid certificate at the TLS handshake. Takes effect only if every route of the host
-   * sets it and has the same CA.
+   * sets this field and has the same CA.
    */
   readonly inHandshake?: true;
   /** The maximum number of intermediate CAs. */

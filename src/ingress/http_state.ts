@@ -77,7 +77,7 @@ export interface TlsRoute {
 }
 
 export interface HttpCertificate {
-  /** Set if the proxy presents the certificate to backends. It then has no hosts. */
+  /** Set for a client certificate, which the proxy presents to backends. `hosts` is then empty. */
   readonly id?: string;
   /** The hostnames, in lower case. "*.example.com" matches one label. */
   readonly hosts: readonly string[];

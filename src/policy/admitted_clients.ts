@@ -1,7 +1,7 @@
 /**
  * Computes which clients NetworkPolicies admit through an Ingress or a Gateway. The kernel cannot enforce policies on
  * proxied traffic, because it sees the node as the source, and the node is always allowed. The ingress proxy therefore
- * checks the client's IP against the same rules. Pure.
+ * checks the client's IP against the same rules. This file does no I/O.
  */
 
 import { matchesSelector } from "../kinds/meta/label_selector.ts";

@@ -119,8 +119,8 @@ export function proxyRuleText({ peers, ports }: PolicyRule, namespace: string, i
       `${toThisNode} ct original ip daddr { ${blocks.map(addressText).join(", ")} } tcp dport`,
       blocks.length === 0 ? [] : proxyPorts.filter(allowsPort),
     ),
-    // Match connections to other nodes and to Gateway addresses, unless a Service or a host port has DNATed them to a
-    // pod.
+    // Match connections to other nodes and to Gateway addresses. Exclude connections that a Service or a host port has
+    // DNATed to a pod.
     ...rule(
       `ip daddr != ${inputs.clusterCidr} meta l4proto tcp ct original ip daddr . ct original proto-dst`,
       frontends.sort(),

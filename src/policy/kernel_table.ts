@@ -1,6 +1,6 @@
 /**
- * Renders a PolicyView as an nft script: either the complete table, or the difference between two views. Pure;
- * kernel_policies.ts runs the script.
+ * Renders a PolicyView as an nft script: either the complete table, or the difference between two views. This file does
+ * no I/O: kernel_policies.ts runs the script.
  */
 import { formatIp, parseCidr } from "../lib/ip.ts";
 import type { NodeNetwork, PolicySet, PolicyView } from "./policy_view.ts";

@@ -1,4 +1,4 @@
-/** Translates one NetworkPolicy rule to nft rules. Pure. */
+/** Translates one NetworkPolicy rule to nft rules. Does no I/O. */
 import { createHash } from "node:crypto";
 import { selectorString } from "../kinds/meta/label_selector.ts";
 import type { IPBlock, NetworkPolicyPeer, NetworkPolicyPort } from "../kinds/networking/network_policy.ts";

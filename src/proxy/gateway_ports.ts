@@ -62,8 +62,8 @@ export function weightedEndpoints(
 
 /**
  * Returns the ports that the proxy found in use by a host process, each with its error message. A port stays in the
- * result while the node's host report lists it, so that the proxy does not take the port while that process restarts.
- * Ports 80 and 443 are excluded: the proxy takes them as soon as they are free.
+ * result while the Node's report of its host's listening ports includes it, so that the proxy does not take the port
+ * while that process restarts. Ports 80 and 443 are excluded: the proxy takes them as soon as they are free.
  */
 export function portsOfHostProcesses(node: Observed<Node> | undefined): Map<number, string> {
   if (node === undefined) return new Map();

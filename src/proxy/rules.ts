@@ -10,9 +10,9 @@ import { parseProxyAnnotations } from "./service_annotations.ts";
 import { candidatesFor, type NodeTopology, usableEndpoints } from "./service_endpoints.ts";
 import type { EndpointAddress, HealthCheck, Listener } from "./state.ts";
 
-/** The EndpointSlice label that names its Service. */
+/** The label that names an EndpointSlice's Service. */
 export const serviceNameLabel = "kubernetes.io/service-name";
-/** The Service label that assigns it to another proxy. */
+/** The label that assigns a Service to another proxy. */
 const otherProxyLabel = "service.kubernetes.io/service-proxy-name";
 /** Kubernetes' default timeout for sessionAffinity ClientIP. */
 const defaultAffinitySeconds = 10_800;

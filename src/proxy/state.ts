@@ -87,7 +87,9 @@ export interface Listener {
   readonly isSilent?: true;
   /** The idle timeout of sessionAffinity ClientIP. If absent, there is no session affinity. */
   readonly affinitySeconds?: number;
-  /** The IPv4 CIDRs of the allowed clients. Other clients are dropped. If absent, all are allowed. */
+  /**
+   * The IPv4 CIDRs of the allowed clients. Packets from other clients are dropped. If absent, all clients are allowed.
+   */
   readonly sources?: readonly string[];
   /**
    * If set, this listener forwards all traffic to its address that no other listener matches, on any protocol and port,

@@ -45,8 +45,8 @@ export interface MemberConnection {
    */
   readonly hasOurKey?: true;
   /**
-   * Set if a second process tried to connect with this peer's key. Gives its address and the time since it was last
-   * rejected.
+   * Set if a second process tried to connect with this peer's key. Holds the second process's address, and the time
+   * since its last connection was rejected.
    */
   readonly clone?: { readonly address: string; readonly agoMs: number };
   /** How long the peer has been disconnected. `wasThere` is false if it has not connected since this member started. */

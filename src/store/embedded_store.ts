@@ -69,8 +69,8 @@ export interface EmbeddedStoreOptions {
    */
   readonly compaction?: CompactionPolicy | "off";
   /**
-   * The minimum interval between corruption checks, which compare the members' states. They run only after writes.
-   * Default 10 minutes.
+   * The minimum interval between corruption checks, which compare the members' states. A check runs only if there have
+   * been writes. Default 10 minutes.
    */
   readonly corruptionCheckIntervalMs?: number;
   /**

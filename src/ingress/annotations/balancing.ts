@@ -34,8 +34,8 @@ export function balancingOf(
 ): Pick<HttpBackend, "affinityCookie" | "hashBy"> {
   if (cookie === undefined)
     return optionalProperty("hashBy", hashBy === undefined ? undefined : templateOf(hashBy, rule));
-  // The cookie's path defaults to the rule's path. If that is a regular expression, use "/", because a browser would
-  // never send a cookie with such a path.
+  // The cookie's path defaults to the rule's path. If the rule's path is a regular expression, use "/", because a
+  // browser would never send a cookie with such a path.
   const rulePath = /[\\^$*+?()[\]{}|]/.test(rule.location_path) ? undefined : parseCookiePath(rule.location_path);
   return { affinityCookie: { path: rulePath ?? "/", ...cookie } };
 }

@@ -113,7 +113,7 @@ function applyRequirements(hosts: readonly HttpHost[], requirementsOf: Requireme
       const namespace = namespaceOfRoute(route);
       const hostRequirements = requirementsOf(namespace, host.name);
       // An inherited requirement is replaced only by a requirement from the route's own namespace. Otherwise any
-      // namespace that shares the host could remove it.
+      // namespace that shares the host could remove the inherited requirement.
       const isReplaced = hostRequirements.some(({ source }) => source.metadata.namespace === namespace);
       const all = isReplaced
         ? hostRequirements

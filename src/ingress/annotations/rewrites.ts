@@ -6,7 +6,7 @@ import { type RuleVariables, takeTemplate, templateOf } from "./templates.ts";
 
 export interface RewriteSettings {
   readonly useRegex: boolean;
-  /** The value of rewrite-target, even if it cannot be honoured: it still makes paths regular expressions. */
+  /** The raw value of rewrite-target. Even an unusable value causes the paths to be treated as regular expressions. */
   readonly requestedTarget: string | undefined;
   readonly target: string | undefined;
   readonly forwardedPrefix: string | undefined;

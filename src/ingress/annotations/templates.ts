@@ -27,7 +27,10 @@ const requestVariables = new Map<string, RequestVariable>([
   ["request_method", "request_method"],
 ]);
 
-/** Splits a text into literals and variables, which alternate. "$12" is "$1" followed by "2". */
+/**
+ * A pattern for `split`, which then returns literals at even indexes and variables at odd indexes. "$12" is "$1"
+ * followed by "2".
+ */
 const variablePattern = /(\$(?:\d|\{\w+\}|\w*))/;
 const nameOf = (variable: string) => variable.replace(/[${}]/g, "").toLowerCase();
 

@@ -68,7 +68,7 @@ function retriesOf(annotations: Annotations): HttpRoute["retries"] {
   return Object.keys(retries).length === 0 ? undefined : retries;
 }
 
-/** The CA that the backend's certificate is verified against. Undefined if it is not verified. */
+/** The CA that the backend's certificate is verified against. Undefined if verification is off. */
 function trustedCa(annotations: Annotations, { ingress, objects }: AnnotationContext): string | undefined {
   const verify = annotations.take("proxy-ssl-verify") ?? "off";
   const reference = annotations.take("proxy-ssl-secret");

@@ -76,8 +76,8 @@ export class BackendTlsPolicies {
   }
 
   /**
-   * Records that a route of `gateway` uses the target. `isApplied` says whether policies apply to that route. They do
-   * not if it forwards the client's bytes unchanged.
+   * Records that a route of `gateway` uses the target. `isApplied` says whether policies apply to that route. Policies
+   * do not apply to a route that forwards the client's bytes unchanged.
    */
   recordUse({ namespace, name }: PolicyTarget, gateway: Observed<Gateway>, isApplied: boolean): void {
     for (const { policy } of this.#byService.get(`${namespace}/${name}`) ?? []) {

@@ -30,9 +30,9 @@ export interface LiveListener extends GatewayPort {
   readonly hostname: string;
   readonly isPassthrough: boolean;
   /**
-   * True while the Gateway's Service has no node port for this listener. Only applies with a load balancer address
-   * pool. The proxy must not open the listener in this state, because `nodePort` is then just the listener's own port.
-   * That port would be opened on every node address, and may belong to another Gateway.
+   * True while the Gateway's Service has no node port for this listener. This state occurs only with a load balancer
+   * address pool. The proxy must not open the listener in this state, because `nodePort` is then just the listener's
+   * own port. That port would be opened on every node address, and may belong to another Gateway.
    */
   readonly awaitsService: boolean;
   /** The route kinds that the listener accepts. */

@@ -65,8 +65,8 @@ export function gatewayHosts(
     placements.filter((placement) => !isWildcard(placement)),
     ({ host }) => host,
   );
-  // Also consider owned hosts that have no routes on this port. They get a table of their own if their requests would
-  // otherwise fall through to another namespace's wildcard routes.
+  // Also consider hosts that a namespace owns but that have no routes on this port. Such a host gets a separate table
+  // if its requests would otherwise fall through to another namespace's wildcard routes.
   return [...new Set([...names, ...owners.hosts()])].sort().flatMap((name) => {
     const applicableListeners = bestListeners(httpListeners, name, owners);
     const matchingRoutes = [...(exactRoutesByHost.get(name) ?? []), ...wildcardRoutes].filter(

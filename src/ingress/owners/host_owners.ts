@@ -1,6 +1,6 @@
 /**
  * Decides which namespace owns each hostname, and which other namespaces (guests) may use it. The leader records each
- * namespace's roles in an annotation on the Namespace. DESIGN.md has the rules.
+ * namespace's role for each host (see `HostRole`) in an annotation on the Namespace. DESIGN.md has the rules.
  */
 
 import {

@@ -23,5 +23,8 @@ export function describePathClaim(name: string): string {
   return `the path /${segment} of rules without a host${port === undefined ? "" : ` on port ${port}`}`;
 }
 
-/** Whether a regular expression matches only below its first segment, as "/app/.*" and "/app(/|$)(.*)" do. */
+/**
+ * Whether a regular expression can match only paths whose first segment is the pattern's first segment, as "/app/.*"
+ * and "/app(/|$)(.*)" do.
+ */
 export const staysInSegment = (regex: string): boolean => /^\/[\w-]+((\/|\(\/\|\$\))([^|?*{][^|]*)?)?$/.test(regex);

@@ -9,7 +9,7 @@ import { classify } from "../annotations/catalog.ts";
 /** The maximum number of routes per namespace. Ingresses and Gateway API routes are counted separately. */
 export const maxRoutes = 10_000;
 /**
- * Every 2 KiB of an Ingress's annotations adds one to the count of each of its routes, because each route holds a copy
+ * A route counts as one additional route for every 2 KiB of its Ingress's annotations, because each route holds a copy
  * of those settings.
  */
 const bytesPerRoute = 2048;
@@ -21,7 +21,10 @@ export const maxStateBytes = 16 * 1024 * 1024;
 export const sourceOf = (kind: string, { metadata }: Observed<KubeObject>): string =>
   `${kind.toLowerCase()}/${metadata.namespace}/${metadata.name}`;
 
-/** Explains why the object `source` is not served. `namespace` is the namespace that is over its share. */
+/**
+ * Explains why the object `source` is not served. `namespace` is the namespace that uses more than its share of
+ * `maxStateBytes`.
+ */
 export function tooLargeMessage(source: string, namespace: string): string {
   const [kind, ownNamespace] = source.split("/");
   const subject = kind === "gateway" || kind === "listenerset" ? "its certificates are not served" : "not served";
@@ -71,8 +74,8 @@ export function oversizedIngresses(served: readonly Observed<Ingress>[]): Readon
     const sizes = ingresses.map(sizeOf).sort((a, b) => a.total - b.total || (a.ageSortKey < b.ageSortKey ? -1 : 1));
     const dropped = sizes.filter(({ rules }) => !count.tryAdd(rules));
     for (const { ingress } of dropped) oversized.add(ingress);
-    // If a dropped Ingress had access control, also drop the Ingresses that overlap its hosts. They could otherwise
-    // serve its paths unprotected.
+    // If a dropped Ingress had access control, also drop the Ingresses that overlap its hosts. Those Ingresses could
+    // otherwise serve the dropped Ingress's paths without access control.
     const protectedHosts = new Set(
       dropped.flatMap(({ rules, hasAccessControl }) => (hasAccessControl ? rules.map(({ host }) => host) : [])),
     );

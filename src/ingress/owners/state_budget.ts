@@ -22,7 +22,7 @@ interface Item {
   readonly namespace: string;
   /** The size while the item is served, without `shared`. */
   bytes: number;
-  /** The size while the item is shed, so that its routes are "closed" and return 503. */
+  /** The size while the item is "shed" (dropped for lack of space). Its routes are then "closed": they return 503. */
   closedBytes: number;
   /** The CAs and backend client certificates that the item uses. The state has one copy of each. */
   readonly shared: Set<string>;

@@ -15,8 +15,8 @@ export function backtrackingSteps(root: RegexNode, length: number): number {
 }
 
 /**
- * Reduces a trailing repeat such as `.*` to its minimum. Nothing after it can fail, so the engine never backtracks into
- * it.
+ * Reduces a trailing repeat such as `.*` to its minimum count. Nothing after a trailing repeat can fail, so the engine
+ * never backtracks into the repeat.
  */
 function withoutGreedyTail(node: RegexNode): RegexNode {
   if (node.kind === "repeat" && node.body.kind === "bytes") return { ...node, max: node.min };

@@ -124,8 +124,8 @@ class ListenerTable {
         "PathTaken",
         `${describeLocation(rule)}: ${describeWinner(earlierClaim.parsed, parsed)} has it. Remove it from one of the two`,
       );
-    // Keep an ImplementationSpecific rule even if an older Prefix rule has the same path. It matches by characters
-    // instead of by segments, so it covers more requests.
+    // Keep an ImplementationSpecific rule even if an older Prefix rule has the same path. ImplementationSpecific paths
+    // match by characters instead of by segments, so they cover more requests.
     const isWider = earlierClaim?.rule.type === "Prefix" && rule.type === "ImplementationSpecific" && rule.path !== "/";
     if (earlierClaim !== undefined && !isWider) return;
     const action = ruleAction(parsed, rule, this.#listener);

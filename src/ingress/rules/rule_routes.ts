@@ -59,8 +59,8 @@ export function ruleAction(parsed: ParsedIngress, rule: Rule, listener: Listener
 }
 
 /**
- * Builds a route whose last filter redirects. The route keeps its access-control filters, because they may also apply
- * to requests for other routes.
+ * Builds a route whose last filter redirects. The route keeps its access-control filters, because the proxy also
+ * applies them to a request for another route if the request's path is ambiguous.
  */
 export function redirectAction(parsed: ParsedIngress, filters: HttpFilter[], listener: ListenerContext): RouteAction {
   if (parsed.isClosed) return closedAction;

@@ -81,7 +81,7 @@ interface LiveListener {
   readonly frontend: string;
   listener: Listener;
   readonly relays: Map<Relay["audience"], PrivateSocket>;
-  /** The listener's nftables elements. They are not programmed if another listener serves the same frontend. */
+  /** The listener's nftables elements. They are not programmed if another listener serves the same address and port. */
   elements: readonly Element[];
 }
 
@@ -272,9 +272,10 @@ export class Dataplane {
   }
 
   /**
-   * Updates the endpoints of the open sockets, and returns the sockets that are no longer needed. The caller closes the
-   * `idle` sockets once the kernel stops redirecting to them. The `takenOver` sockets stay open a little longer, to
-   * accept connections that were just redirected.
+   * Updates the endpoints of the open sockets, and returns the sockets that are no longer needed. The `idle` sockets
+   * belong to deleted listeners, and the caller closes them once the kernel stops redirecting to them. The `takenOver`
+   * sockets belong to listeners whose traffic is now forwarded another way. They stay open a little longer, to accept
+   * connections that were just redirected.
    */
   async #replaceEndpoints(wantedListeners: ReadonlyMap<string, Listener>) {
     const lastPicks: Promise<number>[] = [];

@@ -207,7 +207,8 @@ export class ProxyDirectory {
   }
 
   /**
-   * Replaces a file atomically. It is not synced, because the control plane resends the state after a power failure.
+   * Replaces a file atomically. The file is not fsynced, because the control plane resends the state after a power
+   * failure.
    */
   #replaceFile(name: string, content: string): void {
     const path = join(this.path, name);

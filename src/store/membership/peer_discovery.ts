@@ -57,12 +57,15 @@ export class PeerDiscovery {
   readonly #options: PeerDiscoveryOptions;
   #peers: Peers | undefined;
   #opening: Promise<Peers> | undefined;
-  /** The member list from joining or from members.json. Used until the state has caught up. */
+  /**
+   * The member list that was received when joining, or read from members.json. Used until this member has caught up
+   * with the log.
+   */
   #hints: readonly Member[] = [];
   /** The newest member list received from a peer. Used while its index is ahead of the applied index. */
   #newestPeerList: { readonly members: readonly Member[]; readonly index: number } = { members: [], index: 0 };
   #isCaughtUp = false;
-  /** The witness to which member lists are sent. Kept briefly after its removal. */
+  /** The witness to which member lists are sent. It stays set briefly after the witness is removed. */
   #witness: Member | undefined;
   /** The member list before the last change. */
   #previousMembers: readonly Member[] = [];

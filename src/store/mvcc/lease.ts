@@ -16,7 +16,10 @@ interface Lease {
   expiresAtMs: number;
   /** When the next checkpoint of the remaining time is due. */
   checkpointAtMs: number;
-  /** When the lease is next checked. Heap entries for other times are stale. */
+  /**
+   * When the lease is next checked. If `#checkHeap` has an entry for this lease with a different time, that entry is
+   * stale.
+   */
   checkAtMs: number;
   isRevoking: boolean;
   /**

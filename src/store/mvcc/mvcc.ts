@@ -105,7 +105,7 @@ export interface FrozenView {
  */
 export class Mvcc {
   readonly #heads = new KeyTree<Version>((version) => version.version > 0);
-  /** The first `#historyStart` slots are empty. */
+  /** The versions in creation order. Compaction has cleared the first `#historyStart` slots. */
   #history: (Version | undefined)[] = [];
   #historyStart = 0;
   /** The next history index that compaction will process. */
@@ -117,7 +117,10 @@ export class Mvcc {
   bytesInUse = 0;
   /** The changes of the transaction in progress. */
   #changes: Version[] = [];
-  /** The number of frozen views. They follow `previous` links, so compaction frees nothing until all are released. */
+  /**
+   * The number of unreleased views from `freeze`. These views follow `previous` links, so compaction frees nothing
+   * until all are released.
+   */
   #frozenViewCount = 0;
   #isFreeingPending = false;
 

@@ -63,7 +63,7 @@ export class StateMachine {
     this.watchHub = new WatchHub(() => this.mvcc, clock);
   }
 
-  /** Replaces the state with a snapshot's. Call `hub.resume` afterwards to notify watchers. */
+  /** Replaces the state with a snapshot's. Call `watchHub.resume` afterwards to notify watchers. */
   restore(state: SnapshotState, versions: readonly Version[]): void {
     this.mvcc = Mvcc.restore(state.revision, state.compactRevision, versions);
     this.leases.restore(state.leases);
@@ -108,7 +108,7 @@ export class StateMachine {
 
   /**
    * Hashes the state as if it were compacted to `compactRevision`. Throws FutureRevision or Compacted if this member
-   * does not have those revisions. Sleeps for `pauseMs` between slices.
+   * does not have those revisions. Sleeps for `pauseMs` after each megabyte.
    */
   async hashAt(point: StatePoint, pauseMs = 0): Promise<StateHash> {
     this.mvcc.checkRevision(point.revision);

@@ -27,8 +27,8 @@ interface PendingCall {
 }
 
 /**
- * The Raft messages that a witness (a voter without data) may send. Besides these, it may only update its address,
- * request a new ID and respond to a server's call.
+ * The Raft messages that a witness (a voter without data) may send. Besides sending these messages, a witness may only
+ * update its address, request a new ID and respond to a server's call.
  */
 const witnessReplies: readonly Message["type"][] = [
   "requestVoteResponse",
@@ -49,8 +49,8 @@ const unreachableError = (id: bigint) => new StoreError("Unavailable", `Member $
 
 /**
  * The connections to the other members, by ID. A peer is identified by its public key, and the log maps keys to
- * members. Until this member has read the log, it relies on the member list from joining and on the IDs in incoming
- * messages.
+ * members. Until this member has read the log, it relies on the member list that it received when joining, and on the
+ * IDs in incoming messages.
  */
 export class Peers {
   readonly #clock: Clock;

@@ -91,7 +91,7 @@ const firstContactMs = 500;
 const transferTimeoutMs = 5000;
 /** The retry interval for reads that have had no response. */
 const readRetryTicks = 3;
-/** The pause between slices when hashing the state for a corruption check. */
+/** The pause after each part of the state that a corruption check hashes. */
 const hashPauseMs = 5;
 /** The timeout for a hash request to another member. Far longer than hashing the largest state takes. */
 const hashTimeoutMs = 10 * 60_000;

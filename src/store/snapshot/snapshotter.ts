@@ -83,7 +83,7 @@ export class Snapshotter {
 
   /**
    * Starts writing a snapshot, unless a peer's snapshot is being installed. In that case the local state is older, so
-   * its snapshot would overwrite the peer's, and the log would no longer continue from it.
+   * an older snapshot would overwrite the peer's snapshot and leave a gap before the start of the log.
    */
   begin(): void {
     if (!this.#isInstalling) this.#inProgress ??= this.#write();

@@ -5,7 +5,7 @@ export interface AdmissionOptions {
   readonly wal: Wal;
   /** Throws if the store has stopped. */
   readonly checkAlive: () => void;
-  /** Triggers a write of the admitted entries. */
+  /** Triggers a write of the entries that have reserved space. */
   readonly scheduleWrite: () => void;
   /** The WAL append in flight, if any. */
   readonly appendInFlight: () => Promise<void> | undefined;

@@ -125,7 +125,7 @@ function tornTail(logEnd: { path: string; offset: number; rest: Uint8Array } | u
 /**
  * Overwrites a torn record with zeros, so that its remains cannot be mistaken for part of a later record.
  *
- * If a kill or a failed sync interrupts this, the zeros may be only in the page cache, and the record could reappear
+ * If the process is killed or the sync fails, the zeros may be only in the page cache, and the record could reappear
  * after the next power failure. To prevent that, a marker file exists until the zeros are durable. If the next start
  * finds the marker, it writes the zeros again.
  */

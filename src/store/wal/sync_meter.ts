@@ -4,8 +4,8 @@ import type { Clock } from "../../env/clock.ts";
 const boundsMs = Array.from({ length: 14 }, (_, at) => 2 ** at);
 
 /**
- * Measures the latency of WAL syncs, for metrics and for detecting a slow disk. It only records; callers act on the
- * values.
+ * Measures the latency of WAL syncs, for metrics and for detecting a slow disk. This class only records the values, and
+ * does not act on them.
  */
 export class SyncMeter {
   readonly #clock: Clock;

@@ -174,14 +174,14 @@ export class Wal {
     return Math.floor((this.#options.segmentBytes - firstRecordOffset) / 2) - recordHeaderBytes - 128;
   }
 
-  /** The maximum size of an entry that can ever be admitted. */
+  /** The size of the largest entry that the log can store. */
   get maxEntryBytes(): number {
     return Math.min(this.maxBatchBytes, this.#options.segmentBytes - firstRecordOffset - reservedBytes);
   }
 
   /**
-   * Checks whether `bytes` are guaranteed to fit. `bytes` is the total size of all entries that were admitted but not
-   * yet appended. If the result is "wait", call again after `waitForNextSegment()`.
+   * Checks whether `bytes` are guaranteed to fit. `bytes` is the total size of all entries that have reserved space but
+   * are not yet appended. If the result is "wait", call again after `waitForNextSegment()`.
    */
   checkSpace(bytes: number): "yes" | "wait" | "full" {
     const available =

@@ -30,7 +30,7 @@ const copyBytes = 65;
 export const secondCopyOffset = 4096;
 const witnessFileBytes = 2 * secondCopyOffset;
 
-/** The witness to which a record belongs. */
+/** Identifies the witness (a voter without data) to which a record belongs. A record is a witness's Raft state. */
 export interface WitnessIdentity {
   readonly clusterId: bigint;
   readonly memberId: bigint;

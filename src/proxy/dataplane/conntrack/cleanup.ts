@@ -5,8 +5,8 @@ import { deleteRequest, type Flow, flowsRequest, isStale, parseFlow, unrepliedRe
 import { anyPort, hasCurrentDestination, type StaleEntry } from "./stale_entries.ts";
 
 /**
- * Deletes the conntrack entries of UDP flows, so that the next datagram of each is routed again. Without netlink, it
- * runs the conntrack tool. If that is not installed either, the flows expire after their timeout.
+ * Deletes the conntrack entries of UDP flows, so that each flow's next datagram is routed again. Uses the conntrack
+ * tool if netlink is unavailable. If the tool is not installed, the flows expire after their timeout.
  */
 export async function deleteFlows(stale: readonly StaleEntry[], netlink: Netlink | undefined): Promise<void> {
   if (stale.length === 0) return;
@@ -60,8 +60,8 @@ const replyGraceMs = 200;
 
 /**
  * Deletes the conntrack entries of TCP connections to a removed endpoint that never replied, usually because its node
- * is down. Otherwise the kernel would keep sending retransmitted SYNs to that endpoint. For two minutes, it would also
- * send any new connection with the same source port there. The deletion runs in the background.
+ * is down. Otherwise the kernel would keep sending retransmitted SYNs to that endpoint. For two minutes, new
+ * connections with the same source port would also go to that endpoint. The deletion runs in the background.
  */
 export class UnrepliedConnections {
   readonly #netlink: Netlink;

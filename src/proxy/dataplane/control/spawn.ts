@@ -122,7 +122,10 @@ class Link implements ProxyConnection {
     for (const waiter of this.#waiters.splice(0)) waiter.reject(new Error("The link to the proxy was closed"));
   }
 
-  /** Sends a state to the proxy. Each state supersedes all older states, so the response also settles their waiters. */
+  /**
+   * Sends a state to the proxy. Each state supersedes all older states, so the response also settles the pending
+   * `apply` calls for older states.
+   */
   #send(connection: ControlConnection, state: ProxyState): void {
     const settle = (settleOne: (waiter: Waiter) => void) => {
       const settled = this.#waiters.filter((waiter) => waiter.generation <= state.generation);

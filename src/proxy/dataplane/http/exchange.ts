@@ -36,7 +36,7 @@ export interface ExchangeDependencies extends DecisionDependencies {
   readonly accessLog: AccessLog;
 }
 
-/** Methods that may be executed twice (RFC 9110, 9.2.2). */
+/** Idempotent methods, which are safe to retry (RFC 9110, 9.2.2). */
 const idempotentMethods: ReadonlySet<string> = new Set(["GET", "HEAD", "PUT", "DELETE", "OPTIONS", "TRACE"]);
 /** The maximum size of a request body that is buffered so that the request can be resent. */
 const maxReplayBytes = 64 << 10;

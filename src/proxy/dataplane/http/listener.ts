@@ -111,7 +111,7 @@ export class Listener implements ClientOwner, LinkOwner {
       const ipv4 = await this.#listen(address, port);
       this.#sockets = [ipv4, ...(address === wildcardAddress ? await this.#listenIpv6(ipv4.port) : [])];
       this.problem = undefined;
-      // The listener was removed from the state in the meantime.
+      // The listener may have been removed from the configuration while the sockets were being opened.
       if (this.isDraining) this.stop();
     } catch (error) {
       this.problem = `cannot listen on ${address}:${port}: ${describeError(error)}`;

@@ -96,7 +96,10 @@ export const canBeAddedLater = (name: string) => name.startsWith("remember_");
 
 const minEndpointCount = 16;
 
-/** Returns the given chain names plus spare "pick" chains, so that Services can gain endpoints without new chains. */
+/**
+ * Returns the given chain names plus spare "pick" chains, so that endpoints can be added to Services without new
+ * chains.
+ */
 export function chainsWithSpares(names: Iterable<string>): Set<string> {
   const all = new Set(names);
   for (const kind of ["pick", "node_pick", "outsiders_pick", "node_outsiders_pick"]) {

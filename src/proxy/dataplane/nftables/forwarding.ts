@@ -77,8 +77,8 @@ export function isRelayed({ relay, frontend, endpoints, inside = [] }: Listener)
 }
 
 /**
- * The private sockets that a listener needs. A node port needs one even with in-kernel forwarding, for connections from
- * the host to its loopback address.
+ * The private sockets that a listener needs. A node port needs a socket even with in-kernel forwarding, for connections
+ * from the host to its loopback address.
  */
 export function relaysOf(listener: Listener, kernelForwards: boolean): Relay[] {
   const { endpoints, inside, frontend } = listener;

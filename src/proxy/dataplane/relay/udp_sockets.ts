@@ -18,7 +18,7 @@ export interface UdpEvents {
   error(error: Error): void;
 }
 
-/** A UDP implementation. There are two: `bunUdp` uses Bun's own sockets, and is 50 % faster than `nodeUdp`. */
+/** A UDP implementation. `nodeUdp` uses node:dgram. `bunUdp` uses Bun's own sockets, and is 50 % faster. */
 export interface UdpSockets {
   bind(address: string, port: number, events: UdpEvents): Promise<UdpSocket>;
   connect(endpoint: EndpointAddress, events: UdpEvents): Promise<UdpSocket>;

@@ -13,9 +13,9 @@ export interface EtcdCompactionOptions {
 }
 
 /**
- * The key that Kubernetes API servers use to coordinate compaction. Its version counts the compaction rounds, and its
- * value is the last compacted revision. Wherry uses the same key, so that Wherry and a kube-apiserver on the same etcd
- * do not compact history that the other still needs.
+ * The key that Kubernetes API servers use to coordinate compaction. The key's etcd version counts the compaction
+ * rounds, and its value is the last compacted revision. Wherry uses the same key, so that Wherry and a kube-apiserver
+ * on the same etcd do not compact history that the other still needs.
  */
 const key = keyOf("compact_rev_key");
 

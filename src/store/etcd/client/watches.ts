@@ -179,7 +179,7 @@ export class EtcdWatches {
       ? []
       : [...(filter?.noPut ? (["NOPUT"] as const) : []), ...(filter?.noDelete ? (["NODELETE"] as const) : [])];
     // If etcd was compacted to exactly the start revision, it may silently drop that revision's deletions (#18089).
-    // Starting one revision earlier makes it report the compaction instead.
+    // Starting one revision earlier makes etcd report the compaction instead.
     const startsEarly = watcher.wasRequested || previous === true;
     watcher.wasRequested = true;
     watcher.id = ++this.#lastId;

@@ -74,7 +74,7 @@ function txnIfSameKey(key: Uint8Array, createRevision: number, operation: Operat
 function prefixOf(name: Uint8Array): Required<KeyRange> {
   const key = Buffer.concat([name, Buffer.from("/")]);
   const end = Buffer.from(key);
-  // Replace the final "/" (0x2f) with the next byte.
+  // Replace the final "/" (0x2f) with the next byte value, which gives the exclusive end of the prefix range.
   end[end.length - 1] = 0x30;
   return { key, end };
 }

@@ -151,7 +151,10 @@ class WatchStream implements StreamReceiver {
     this.#respond({ watchId: id, canceled: true });
   }
 
-  /** Responds once, when every watch on the stream has caught up with the current revision. */
+  /**
+   * Handles a progress request. Sends a single response when every watch on the stream has caught up with the current
+   * revision.
+   */
   #requestProgress(): void {
     if (this.#watches.size === 0) {
       this.#respond({ watchId: -1 });

@@ -12,7 +12,10 @@ import { type AccessRequest, type AccessVerdict, allowed, denied } from "./verdi
 export type { AccessRequest, AccessVerdict };
 export type AccessControlOptions = ForwardAuthOptions;
 
-/** Runs the access filters of all routes. It lives as long as the ingress proxy, so its state survives updates. */
+/**
+ * Runs the access filters of all routes. One instance lives as long as the ingress proxy, so its caches and counters
+ * survive configuration updates.
+ */
 export class AccessControl {
   readonly #options: AccessControlOptions;
   readonly #passwords: Passwords;

@@ -13,9 +13,9 @@ export class RateLimits {
   readonly #clock: Clock;
   readonly #generationSize: number;
   /**
-   * The time at which each bucket will be empty, stored in two generations. Using a bucket moves it to the current
-   * generation. When the current generation is full, it replaces the previous generation. This bounds memory and evicts
-   * only the least recently seen clients.
+   * The time at which each bucket will be empty, stored in two maps (generations). Using a bucket moves it to the
+   * current generation. When the current generation is full, it replaces the previous generation. This bounds memory
+   * and evicts only the least recently seen clients.
    */
   #current = new Map<string, number>();
   #previous = new Map<string, number>();

@@ -23,7 +23,10 @@ const drainTimeoutMs = 5000;
  */
 const lingerMs = 5000;
 const lingerBytes = 4 << 20;
-/** How long to wait for the response to start after the client half-closes. Such a client may be waiting or gone. */
+/**
+ * How long to wait for the response to start after the client half-closes. Such a client may still be waiting for the
+ * response, or may have disconnected.
+ */
 const halfCloseTimeoutMs = 10_000;
 /** The limit on unsent response bytes. At this limit, the connection stops reading pipelined requests. */
 const maxBacklogBytes = 128 << 10;
@@ -148,7 +151,8 @@ export class Http1Client implements StreamEvents, Client, ClientConnection, Body
 
   check(nowMs: number): void {
     if (nowMs < this.#deadlineMs || this.#isDetached) return;
-    // A client that is still reading the last response is not idle. ClientLink resets it if it stops reading.
+    // A client that is still reading the last response is not idle. If the client stops reading, `ClientLink` resets
+    // the connection.
     if (this.#request === undefined || this.#isClosing)
       if (this.#wire.unwrittenBytes > 0) {
         this.#setTimeout(lingerMs);

@@ -39,8 +39,8 @@ export class ClientLimits {
   }
 
   /**
-   * Counts a new connection. Returns undefined if it would exceed a limit. `key` identifies the client. It is undefined
-   * for a proxy, which represents many clients and is subject only to the total limits.
+   * Counts a new connection. Returns undefined if it would exceed a limit. `key` identifies the client. The key is
+   * undefined for a proxy in front of this node, which represents many clients and is subject only to the total limits.
    */
   admit(key: string | undefined): Usage | undefined {
     const usage = this.#clients.get(key ?? "") ?? new Usage(key ?? "");

@@ -38,8 +38,8 @@ export interface LinkOwner {
 const empty = Buffer.alloc(0);
 
 /**
- * A client's TCP connection from accept to close, whatever protocol it carries. It counts towards the limits, reads the
- * PROXY header, waits for the TLS handshake, and resets a client that stops reading.
+ * A client's TCP connection from accept to close, whatever protocol it carries. This class counts the connection
+ * towards the limits, reads the PROXY header, waits for the TLS handshake, and resets a client that stops reading.
  */
 export class ClientLink implements StreamEvents, CheckedConnection, BufferHolder {
   readonly wire: AcceptedWire;

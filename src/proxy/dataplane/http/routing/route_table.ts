@@ -77,8 +77,8 @@ export class RouteTable<T> {
     const match = firstMatch(entries, path, request);
     if (typeof match === "string" || !hasGuards) return match;
 
-    // A backend may interpret the path differently, so also apply the access control of the routes that those paths
-    // match.
+    // A backend may interpret the path differently, so also apply the access control of every route that matches one of
+    // those interpretations.
     const interpretations = pathReadings(rawPath);
     if (interpretations === undefined) return "badPath";
     const candidates = [...(match.alsoGuardedBy ?? [])];

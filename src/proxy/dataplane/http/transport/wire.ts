@@ -48,7 +48,10 @@ export interface AcceptedWire extends Wire {
    * `hasPreamble`. If `offersHttp` is false, no ALPN protocols are offered and no client certificate is requested.
    */
   startTls(initialData: Uint8Array, onSecured: () => void, options?: { readonly offersHttp: boolean }): void;
-  /** Verifies the client's certificate against this CA, if the handshake requested one and the host has the CA. */
+  /**
+   * Verifies the client's certificate against this CA, if the handshake requested a certificate and the CA is
+   * configured for the connection's host.
+   */
   peerCertificate(ca: ClientCa): PeerCertificate;
   /**
    * True if the host's CAs or revocation lists have changed since the handshake. It is updated by `peerCertificate`.

@@ -21,7 +21,8 @@ export class WireBytes implements ByteDuplex, StreamEvents {
 
   write(bytes: Uint8Array, onReleased?: () => void): void {
     this.#wire.write(bytes, 0, bytes.length);
-    // `onReleased` lets the caller reuse `bytes`. Skip it if writes are pending, because the wire may still hold them.
+    // `onReleased` lets the caller reuse `bytes`. Do not call it if writes are pending, because the wire's write queue
+    // may still refer to `bytes`.
     if (onReleased !== undefined && this.#wire.unwrittenBytes === 0) onReleased();
   }
 

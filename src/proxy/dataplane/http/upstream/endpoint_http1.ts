@@ -225,8 +225,8 @@ export class Http1Endpoint implements StreamEvents, UpstreamRequest, BodySink {
     this.#events = undefined;
     // Reading may still be paused if the response ended while the client was slow.
     this.setReadingResponse(true);
-    // Return the connection to the pool first, so that the client's next request can use it. It is not reusable if the
-    // response arrived before the request was complete.
+    // Return the connection to the pool first, so that the client's next request can use it. The connection is not
+    // reusable if the response arrived before the request was complete.
     if (this.#isKeepAlive && this.#isRequestSent && !this.#isClosed && this.wire.unwrittenBytes === 0)
       this.#owner.connectionIdle(this);
     else this.#closeConnection();

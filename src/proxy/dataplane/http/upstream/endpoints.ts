@@ -65,7 +65,10 @@ export class Endpoint implements EndpointAddress, Http1EndpointOwner {
   #http2Waiters: EndpointOutcome[] | undefined;
   #http2Attempt: { cancel(): void } | undefined;
   #affinityToken: string | undefined;
-  /** For a DNS name, the index of the resolved address to try next. It stays on an address that works. */
+  /**
+   * For a DNS name, the index of the resolved address to try next. After a successful connection, the same address is
+   * tried first again.
+   */
   #nextAddressIndex = 0;
   /** The IP addresses that this endpoint has connected to. */
   readonly #dialedAddresses = new Set<string>();

@@ -4,7 +4,7 @@ import type { RestrictedFrontends } from "../../../../ingress/http_state.ts";
 /**
  * Detects backend addresses, such as node ports, that the kernel would forward to a pod while bypassing the pod's
  * NetworkPolicy. The control plane normally replaces such backends with the pods' own addresses. This check covers the
- * cases that it misses: DNS names, and host addresses that it has no record of.
+ * cases that the control plane cannot detect: DNS names, and host addresses that are not listed on a Node.
  */
 export class RestrictedTargets {
   readonly #localAddresses: () => readonly string[];
