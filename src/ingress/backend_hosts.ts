@@ -57,8 +57,8 @@ export function parseBackendHost(host: string, clusterDomain = defaultClusterDom
     name.endsWith(`.${candidate}`),
   );
   const labels = (domain === undefined ? name : name.slice(0, -domain.length - 1)).split(".");
-  const [zone, namespace, serviceOrPod, hostname, ...more] = labels.toReversed();
-  if (namespace === undefined || serviceOrPod === undefined || more.length > 0) return { type: "name", name };
+  const [zone, namespace, serviceOrPod, hostname, ...extraLabels] = labels.toReversed();
+  if (namespace === undefined || serviceOrPod === undefined || extraLabels.length > 0) return { type: "name", name };
   if (zone === "svc")
     return { type: "service", namespace, name: serviceOrPod, ...(hostname === undefined ? {} : { hostname }) };
   const podAddress = serviceOrPod.replaceAll("-", ".");

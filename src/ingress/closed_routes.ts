@@ -60,8 +60,8 @@ export async function findClosedRoutes(
   // Computing the routes reveals which Secrets and ConfigMaps they need. Load those, and repeat until none is missing.
   for (;;) {
     const { findings } = ingressRoutes(objects, nowMs, owners);
-    const loaded = await Promise.all([secrets.load(), configMaps.load()]);
-    if (loaded.includes(true)) continue;
+    const didLoadObjects = await Promise.all([secrets.load(), configMaps.load()]);
+    if (didLoadObjects.includes(true)) continue;
     const closedRoutes = findings
       .filter(({ reason }) => reason === closedReason)
       .map(({ ingress, message }) => {

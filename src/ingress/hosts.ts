@@ -72,9 +72,9 @@ export function ingressHosts(
 
 /** Drops all routes after the first catch-all route, because they are unreachable. */
 function dropUnreachableRoutes(routes: readonly HttpRoute[]): readonly HttpRoute[] {
-  const last = routes.findIndex(
+  const catchAllIndex = routes.findIndex(
     ({ path, method, headers, query }) =>
       path.type === "prefix" && path.value === "/" && method === undefined && !headers?.length && !query?.length,
   );
-  return last < 0 ? routes : routes.slice(0, last + 1);
+  return catchAllIndex < 0 ? routes : routes.slice(0, catchAllIndex + 1);
 }

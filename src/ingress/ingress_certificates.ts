@@ -40,31 +40,31 @@ export class HostCertificates {
         );
         continue;
       }
-      const found = certificateIn(secret);
-      if ("problem" in found) {
-        report("TLSSecretUnusable", `${secretLabel} ${found.problem}`);
+      const parsedCertificate = certificateIn(secret);
+      if ("problem" in parsedCertificate) {
+        report("TLSSecretUnusable", `${secretLabel} ${parsedCertificate.problem}`);
         continue;
       }
-      if (found.notAfterMs < this.#nowMs) {
-        const expiryDate = new Date(found.notAfterMs).toISOString().slice(0, 10);
+      if (parsedCertificate.notAfterMs < this.#nowMs) {
+        const expiryDate = new Date(parsedCertificate.notAfterMs).toISOString().slice(0, 10);
         report(
           "TLSCertificateEnded",
           `the certificate in ${secretLabel} expired on ${expiryDate}, so browsers reject it: renew it`,
         );
       }
-      const names = (hosts.length > 0 ? hosts : found.names).map((host) => host.toLowerCase());
+      const names = (hosts.length > 0 ? hosts : parsedCertificate.names).map((host) => host.toLowerCase());
       this.offers.push({
         namespace,
         source: sourceOf("Ingress", ingress),
         hosts: names,
-        certificate: found.certificate,
-        key: found.key,
+        certificate: parsedCertificate.certificate,
+        key: parsedCertificate.key,
       });
       for (const host of names) {
-        if (!matchesHost(found.names, host))
+        if (!matchesHost(parsedCertificate.names, host))
           report(
             "TLSHostMismatch",
-            `the certificate in ${secretLabel} is for ${found.names.join(", ") || "no name"}, not for ${host}, so browsers reject it`,
+            `the certificate in ${secretLabel} is for ${parsedCertificate.names.join(", ") || "no name"}, not for ${host}, so browsers reject it`,
           );
         this.#byHost.set(host, (this.#byHost.get(host) ?? new Set<string>()).add(namespace));
       }

@@ -86,14 +86,14 @@ export function ingressRoutes(
   const consoleIngresses = served.filter((ingress) => consoleHosts(ingress).length > 0);
   const reservedHosts = consoleIngresses.flatMap(consoleHosts);
   const oversized = oversizedIngresses(served);
-  const rejected = new Set<string>();
+  const rejectedUids = new Set<string>();
   const regularIngresses = served.flatMap((ingress) => {
     if (consoleIngresses.includes(ingress)) return [];
     const report = reporterFor(ingress);
     reportReservedHosts(ingress, reservedHosts, report);
     if (oversized.has(ingress)) report(tooManyRoutesReason, `this Ingress is not served: ${limitMessage}`);
     const allowed = oversized.has(ingress) ? undefined : withoutForeignHosts(ingress, owners, reservedHosts, report);
-    if (allowed === undefined) rejected.add(ingress.metadata.uid);
+    if (allowed === undefined) rejectedUids.add(ingress.metadata.uid);
     return allowed ?? [];
   });
   for (const ingress of [...consoleIngresses, ...regularIngresses]) {
@@ -132,7 +132,7 @@ export function ingressRoutes(
   const consoleTables = tablesOf(consoleIngresses, { schemes: { http: false, https: true } });
   return {
     served,
-    rejectedUids: rejected,
+    rejectedUids,
     owners,
     httpHosts: withConsoleHosts(regularTables.httpHosts, reservedHosts, consoleTables.httpHosts),
     httpsHosts: withConsoleHosts(

@@ -48,10 +48,10 @@ export interface Challenge {
 
 export function challengesIn(data: Readonly<Record<string, string>> = {}): Challenge[] {
   return Object.entries(data).map(([key, value]) => {
-    const at = key.indexOf("_");
+    const separatorIndex = key.indexOf("_");
     return {
-      host: key.slice(0, at),
-      token: key.slice(at + 1),
+      host: key.slice(0, separatorIndex),
+      token: key.slice(separatorIndex + 1),
       keyAuthorization: Buffer.from(value, "base64").toString(),
     };
   });

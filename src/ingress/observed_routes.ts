@@ -104,7 +104,7 @@ export class ObservedRoutes {
     const { hosts } = this;
     const ingressObjects = { ingresses: hosts.ingresses.list(), classes: hosts.classes.list() };
     const ingresses = ingressRoutes({ ...lookups, ...ingressObjects }, clock.now(), this.owners());
-    const { all, withTls } = ingressHostsOf(ingresses);
+    const { all: ingressHostnames, withTls } = ingressHostsOf(ingresses);
     const objects = {
       ...lookups,
       ...hosts.gateways.objects(),
@@ -113,7 +113,7 @@ export class ObservedRoutes {
       outdatedNodes: outdatedNodes?.() ?? [],
       ...(portProblem && { portProblem }),
     };
-    const gateways = gatewayRoutes(objects, this.owners(), all);
+    const gateways = gatewayRoutes(objects, this.owners(), ingressHostnames);
     this.#secrets.unwatchUnused();
     this.#configMaps.unwatchUnused();
     return { ingresses, gateways };

@@ -22,10 +22,10 @@ type Inputs = Pick<PolicyInputs, "policies" | "pods" | "namespaces">;
 
 /** Returns a function that computes the result lazily, for one pod and port at a time. */
 export function admittedClients(inputs: Inputs): AdmittedClients {
-  let byAddress: ReadonlyMap<string, PolicyPod> | undefined;
+  let podsByAddress: ReadonlyMap<string, PolicyPod> | undefined;
   return (address, port) => {
-    byAddress ??= new Map(inputs.pods.map((pod) => [pod.address, pod]));
-    const pod = byAddress.get(address);
+    podsByAddress ??= new Map(inputs.pods.map((pod) => [pod.address, pod]));
+    const pod = podsByAddress.get(address);
     if (pod === undefined) return undefined;
     const matchingPolicies = inputs.policies.filter(
       ({ metadata, spec }) =>
@@ -36,7 +36,7 @@ export function admittedClients(inputs: Inputs): AdmittedClients {
     if (matchingPolicies.length === 0) return undefined;
     const rules = enforcedPolicies(matchingPolicies)
       .flatMap(({ spec }) => rulesOf(spec, "ingress"))
-      .filter(({ ports }) => ports.length === 0 || ports.some((one) => matchesPort(one, pod, port)));
+      .filter(({ ports }) => ports.length === 0 || ports.some((portSpec) => matchesPort(portSpec, pod, port)));
     const peers = rules.flatMap((rule) => rule.peers);
     // A policy that admits the ingress controller admits all of its clients.
     const selectsController = (peer: Peer) => selectedControllers(peer, pod.namespace, inputs.namespaces).length > 0;
@@ -56,12 +56,14 @@ export function admittedClients(inputs: Inputs): AdmittedClients {
 function matchesPort(
   { protocol = "TCP", port, endPort }: DeepReadonly<NetworkPolicyPort>,
   pod: PolicyPod,
-  target: number,
+  targetPort: number,
 ) {
   if (protocol !== "TCP") return false;
   if (typeof port === "string")
-    return pod.ports.some((one) => one.protocol === "tcp" && one.name === port && one.port === target);
-  return port === undefined || (port <= target && target <= (endPort ?? port));
+    return pod.ports.some(
+      (portSpec) => portSpec.protocol === "tcp" && portSpec.name === port && portSpec.port === targetPort,
+    );
+  return port === undefined || (port <= targetPort && targetPort <= (endPort ?? port));
 }
 
 function rangesOf(peer: Peer, family: IpFamily, ownNamespace: string, { pods, namespaces }: Inputs): Range[] {

@@ -97,12 +97,12 @@ export class PolicyController {
         failures = 0;
         this.#problem = undefined;
       } catch (error) {
-        const text = describeError(error);
-        if (text !== this.#problem)
+        const errorMessage = describeError(error);
+        if (errorMessage !== this.#problem)
           log.error("cannot enforce NetworkPolicies, so new pods have no network yet; retrying", {
-            error: text,
+            error: errorMessage,
           });
-        this.#problem = text;
+        this.#problem = errorMessage;
         await sleep(clock, backoffDelayMs(failures++, initialBackoffMs, maxBackoffMs), signal);
       }
     }

@@ -35,9 +35,9 @@ export function blockedDnsProtocols(
     (protocol) =>
       !policies.some((policy) =>
         (policy.spec?.egress ?? []).some(
-          ({ to = [], ports: allowed = [] }) =>
+          ({ to = [], ports: allowedPorts = [] }) =>
             (to.length === 0 || to.some((peer) => selectsDnsServer(policy, peer))) &&
-            (allowed.length === 0 || allowed.some((port) => isDnsPort(port, protocol))),
+            (allowedPorts.length === 0 || allowedPorts.some((port) => isDnsPort(port, protocol))),
         ),
       ),
   );
@@ -45,9 +45,9 @@ export function blockedDnsProtocols(
 
 function isDnsPort(
   { protocol = "TCP", port, endPort }: DeepReadonly<NetworkPolicyPort>,
-  wanted: "udp" | "tcp",
+  dnsProtocol: "udp" | "tcp",
 ): boolean {
-  if (protocol.toLowerCase() !== wanted) return false;
-  if (port === undefined || port === portNames[wanted]) return true;
+  if (protocol.toLowerCase() !== dnsProtocol) return false;
+  if (port === undefined || port === portNames[dnsProtocol]) return true;
   return typeof port === "number" && port <= 53 && 53 <= (endPort ?? port);
 }

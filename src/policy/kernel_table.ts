@@ -43,13 +43,13 @@ function gateways({ podCidr, clusterCidr }: NodeNetwork): { readonly own: string
  * other node that the rules were already checked.
  */
 function baseChains({ podCidr, clusterCidr, bridge }: NodeNetwork): string {
-  const { own, any } = gateways({ podCidr, clusterCidr, bridge });
+  const { own: ownGatewayIp, any: fromAnyGateway } = gateways({ podCidr, clusterCidr, bridge });
   return `  chain forward {
     type filter hook forward priority filter - 4; policy accept;
     ct state established,related accept
     ip saddr . ip daddr @selves accept
     ip saddr vmap @egress
-    iifname != "${bridge}" ${any} accept
+    iifname != "${bridge}" ${fromAnyGateway} accept
     oifname != "${bridge}" ct mark & ${masqueradeMark} == 0 accept
     ip daddr vmap @ingress
   }
@@ -68,8 +68,8 @@ function baseChains({ podCidr, clusterCidr, bridge }: NodeNetwork): string {
     type nat hook postrouting priority srcnat - 10; policy accept;
     oifname "${bridge}" return
     ip daddr != ${clusterCidr} return
-    ct mark & ${masqueradeMark} == ${masqueradeMark} snat to ${own} fully-random
-    fib saddr type local snat to ${own}
+    ct mark & ${masqueradeMark} == ${masqueradeMark} snat to ${ownGatewayIp} fully-random
+    fib saddr type local snat to ${ownGatewayIp}
   }
 `;
 }
@@ -112,10 +112,10 @@ export function tableDiffScript(from: PolicyView, to: PolicyView): string {
     if (elements.length > 0) lines.push(`${verb} element ${table} ${name} { ${elements.join(", ")} }`);
   };
   for (const [name, { elements }] of to.sets) {
-    const old = from.sets.get(name)?.elements;
-    if (old === undefined) continue;
-    const removed = [...old].filter(([key, value]) => elements.get(key) !== value);
-    const added = [...elements].filter(([key, value]) => old.get(key) !== value);
+    const oldElements = from.sets.get(name)?.elements;
+    if (oldElements === undefined) continue;
+    const removed = [...oldElements].filter(([key, value]) => elements.get(key) !== value);
+    const added = [...elements].filter(([key, value]) => oldElements.get(key) !== value);
     addElementCommand(
       "delete",
       name,

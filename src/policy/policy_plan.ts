@@ -64,10 +64,10 @@ export function policyView({ node, clusterDns, frontends, policies, pods, namesp
   for (const pod of pods) {
     const selectingPolicies = (byNamespace.get(pod.namespace) ?? []).filter(({ matches }) => matches(pod.labels));
     for (const direction of pod.isLocal ? directions : (["ingress"] as const)) {
-      const applicable = selectingPolicies.filter((one) => one[direction]);
-      if (applicable.length === 0) continue;
-      const policiesToEnforce = enforcedPolicies(applicable.map(({ policy }) => policy));
-      const key = `${direction} ${applicable.map(({ index }) => index).join()}`;
+      const applicablePolicies = selectingPolicies.filter((policy) => policy[direction]);
+      if (applicablePolicies.length === 0) continue;
+      const policiesToEnforce = enforcedPolicies(applicablePolicies.map(({ policy }) => policy));
+      const key = `${direction} ${applicablePolicies.map(({ index }) => index).join()}`;
       const chain = chainByPolicies.get(key) ?? chainOf(direction, policiesToEnforce);
       chainByPolicies.set(key, chain);
       verdicts[direction].set(pod.address, `jump ${chain}`);
@@ -158,14 +158,14 @@ class PodSets implements RuleSets {
   }
 
   namedPort(protocol: string, name: string): string {
-    const set = `port_${protocol}_${name}`;
-    if (this.sets.has(set)) return set;
+    const setName = `port_${protocol}_${name}`;
+    if (this.sets.has(setName)) return setName;
     const elements = new Map<string, string>();
     for (const pods of this.#pods.values())
       for (const { address, ports } of pods)
         for (const port of ports)
           if (port.protocol === protocol && port.name === name) elements.set(`${address} . ${port.port}`, "");
-    this.sets.set(set, { type: "ipv4_addr . inet_service", elements });
-    return set;
+    this.sets.set(setName, { type: "ipv4_addr . inet_service", elements });
+    return setName;
   }
 }

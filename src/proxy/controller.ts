@@ -163,7 +163,7 @@ class Controller implements ProxyController {
     });
     this.#services = options.informers.of(serviceKind);
     this.#slices = options.informers.of(endpointSliceKind);
-    const changed = () => this.#onChange();
+    const notifyChange = () => this.#onChange();
     const keyOf = ({ metadata }: Observed<Service>) => `${metadata.namespace}/${metadata.name}`;
     const noteClusterIp = (service: Observed<Service>) => {
       const { clusterIP = "" } = service.spec;
@@ -176,7 +176,7 @@ class Controller implements ProxyController {
     const nodes = options.dns?.nodes;
     const zoneOf = (node: Observed<Node> | undefined) => node?.metadata.labels?.[zoneLabel];
     let recordedServerPorts: ReadonlySet<string> | undefined;
-    const rules: RuleOptions = {
+    const ruleOptions: RuleOptions = {
       ...options,
       dnsAddress: options.dns?.address,
       isRestricted: (address) => this.#restrictedAddresses.has(address),
@@ -188,7 +188,7 @@ class Controller implements ProxyController {
         return options.nodeName === undefined ? undefined : zoneOf(nodes?.get(undefined, options.nodeName));
       },
     };
-    this.#observedServices = new ObservedServices(this.#services, this.#slices, rules, changed);
+    this.#observedServices = new ObservedServices(this.#services, this.#slices, ruleOptions, notifyChange);
     const noteServerPorts = (service: Observed<Service>) => {
       if (!isApiService(service)) return;
       // The `kubernetes` Service records which ports the cluster's servers listen on. If that list is missing, such as
@@ -198,7 +198,7 @@ class Controller implements ProxyController {
     };
     this.#services.on({ add: noteServerPorts, update: noteServerPorts });
     this.#nodes = nodes ?? options.informers.of(nodeKind);
-    const addressesChanged = () => this.#restrictedAddresses.size > 0 && changed();
+    const addressesChanged = () => this.#restrictedAddresses.size > 0 && notifyChange();
     this.#nodes.on({
       add: addressesChanged,
       update: (node, old) => nodeAddresses(node).join() !== nodeAddresses(old).join() && addressesChanged(),
@@ -206,15 +206,15 @@ class Controller implements ProxyController {
     });
     this.#nodes.on({
       update: (node, old) => {
-        const [now, before] = [node, old].map((version) => String([...portsOfHostProcesses(version)]));
-        if (node.metadata.name === options.nodeName && now !== before) changed();
+        const [currentPorts, previousPorts] = [node, old].map((version) => String([...portsOfHostProcesses(version)]));
+        if (node.metadata.name === options.nodeName && currentPorts !== previousPorts) notifyChange();
       },
     });
     nodes?.on({
       update: (node, old) => {
         if (node.metadata.name !== options.nodeName || zoneOf(node) === zoneOf(old)) return;
         this.#observedServices.recomputeAll();
-        changed();
+        notifyChange();
       },
     });
     // Ignore pods without host ports, because pods change often and few of them have any.
@@ -222,9 +222,9 @@ class Controller implements ProxyController {
       if (hasHostPorts(pod)) this.#onChange();
     };
     options.pods?.on({ add: podChanged, update: podChanged, delete: podChanged });
-    this.#dns = options.dns && new ObservedDns(options.dns, changed);
+    this.#dns = options.dns && new ObservedDns(options.dns, notifyChange);
     const backends = { services: this.#services, slices: this.#slices };
-    this.#routes = options.http && new ObservedRoutes({ ...options.http, ...backends }, changed, signal);
+    this.#routes = options.http && new ObservedRoutes({ ...options.http, ...backends }, notifyChange, signal);
     signal.addEventListener("abort", () => {
       for (const waiter of this.#waiters) waiter.resolve();
       this.#pollTimer?.cancel();
@@ -333,13 +333,13 @@ class Controller implements ProxyController {
     const routes = this.#routes?.current();
     this.#setRoutedEndpoints(routedEndpoints(routes?.forwardedPorts ?? [], serviceCidr));
     const services = this.#observedServices.current();
-    const podPorts = await this.#hostPorts(services.onAllAddresses);
-    const keptPorts = podPorts.exemptPorts;
+    const podHostPorts = await this.#hostPorts(services.onAllAddresses);
+    const keptPorts = podHostPorts.exemptPorts;
     this.#reportServiceProblems(services.problems);
     const dnsState = this.#dns?.current(services.named, this.#ownDnsAddresses());
-    const http = routes && withSharedCas(this.#httpState(routes, services.listeners, podPorts.listeners));
+    const http = routes && withSharedCas(this.#httpState(routes, services.listeners, podHostPorts.listeners));
     const otherClusterIps = [...this.#otherClusterIps.values()].sort();
-    const extrasJson = JSON.stringify([podPorts.listeners, keptPorts, http, otherClusterIps]);
+    const extrasJson = JSON.stringify([podHostPorts.listeners, keptPorts, http, otherClusterIps]);
     const { listeners, ownEndpoints, healthChecks } = services;
     const appliedServices = this.#appliedServices;
     const areServicesUnchanged =
@@ -354,7 +354,8 @@ class Controller implements ProxyController {
         ...(otherClusterIps.length === 0 ? {} : { otherClusterIps }),
         clusterCidr,
         nodePortRange,
-        listeners: podPorts.listeners.length === 0 ? listeners : withHostListeners(listeners, podPorts.listeners),
+        listeners:
+          podHostPorts.listeners.length === 0 ? listeners : withHostListeners(listeners, podHostPorts.listeners),
         ownEndpoints,
         keptPorts,
         healthChecks,

@@ -64,7 +64,7 @@ export function hostPorts(
   };
   const listeners: Listener[] = [];
   const rejected: RejectedHostPort[] = [];
-  const kept: HostListeningPort[] = [];
+  const exemptPorts: HostListeningPort[] = [];
   for (const pod of pods) {
     const { phase, podIP } = pod.status;
     if (!podIP || phase === "Succeeded" || phase === "Failed" || !hasHostPorts(pod)) continue;
@@ -85,7 +85,7 @@ export function hostPorts(
           reject("a process on the host listens on that port");
         else {
           const isWildcard = hostIP === "" || hostIP === "0.0.0.0";
-          if (isWildcard) kept.push(...hostSockets);
+          if (isWildcard) exemptPorts.push(...hostSockets);
           listeners.push({
             key,
             protocol,
@@ -104,13 +104,13 @@ export function hostPorts(
       (socket) => socket.protocol === protocol && socket.port === frontend.port,
     );
     if (hostSockets.some(({ address }) => address === "0.0.0.0")) continue;
-    kept.push(...hostSockets);
+    exemptPorts.push(...hostSockets);
     listeners.push(listener);
   }
   // The kernel lists sockets in any order. Sort them, so that a different order is not mistaken for a change.
-  kept.sort((a, b) => (`${a.protocol}${a.port} ${a.address}` < `${b.protocol}${b.port} ${b.address}` ? -1 : 1));
+  exemptPorts.sort((a, b) => (`${a.protocol}${a.port} ${a.address}` < `${b.protocol}${b.port} ${b.address}` ? -1 : 1));
   listeners.sort((a, b) => (a.key < b.key ? -1 : 1));
-  return { listeners, rejected, exemptPorts: kept };
+  return { listeners, rejected, exemptPorts };
 }
 
 /**

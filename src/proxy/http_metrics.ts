@@ -19,7 +19,7 @@ export const durationBounds = [5, 10, 25, 50, 100, 250, 500, 1000, 2500, 5000, 1
 
 /** Converts route metrics to Prometheus metric families. */
 export function httpFamilies(routes: Readonly<Record<string, HttpMetrics>>): readonly Family[] {
-  const all = Object.entries(routes).filter(([, { requests }]) => requests > 0);
+  const activeRoutes = Object.entries(routes).filter(([, { requests }]) => requests > 0);
   const family = (
     name: string,
     type: Family["type"],
@@ -29,7 +29,7 @@ export function httpFamilies(routes: Readonly<Record<string, HttpMetrics>>): rea
     name: `wherry_http_${name}`,
     type,
     help,
-    samples: all.flatMap(([route, metrics]) => samplesOf(metrics, { route })),
+    samples: activeRoutes.flatMap(([route, metrics]) => samplesOf(metrics, { route })),
   });
   return [
     family("requests_total", "counter", "Requests served by a route of an Ingress or Gateway", ({ classes }, labels) =>

@@ -106,15 +106,15 @@ export class ObservedDns {
       configMaps.flatMap((informer) => informer.get("kube-system", name) ?? []),
     );
     const recordsByConfigMap = dnsConfigMaps.map((configMap) => ({ configMap, names: recordsIn(configMap) }));
-    this.#staticRecords = mergeRecords(recordsByConfigMap.map(({ names }) => names));
+    this.#staticRecords = mergeRecords(recordsByConfigMap.map(({ names: records }) => records));
     // Compile all rules together, as the proxy does, because their regular expressions share one size limit.
     const { rejected } = new CustomRules(this.#staticRecords.rules);
-    for (const { configMap, names } of recordsByConfigMap) {
-      const ownDirectives = new Set(names.rules.flatMap(({ directives }) => directives));
-      const invalid = rejected
+    for (const { configMap, names: records } of recordsByConfigMap) {
+      const ownDirectives = new Set(records.rules.flatMap(({ directives }) => directives));
+      const invalidLines = rejected
         .filter(({ directive }) => ownDirectives.has(directive))
         .map(({ directive, reason }) => ({ line: lineOf(directive), reason }));
-      for (const { line, reason } of [...names.ignored, ...invalid]) {
+      for (const { line, reason } of [...records.ignored, ...invalidLines]) {
         log.warn("ignoring a line of the DNS configuration", { configMap: configMap.metadata.name, line, reason });
         const message = reason === undefined ? `does not support "${line}"` : `ignores "${line}": ${reason}`;
         events?.report(configMap, "Warning", "DNSConfigIgnored", `The cluster's DNS server ${message}`);

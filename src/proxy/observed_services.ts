@@ -54,7 +54,7 @@ const emptyResult: ServiceResult = {
   named: [],
   problems: [],
 };
-const byService = "service";
+const serviceIndexName = "service";
 
 /**
  * Watches Services and their EndpointSlices. Recomputes only the Services that changed, because there may be thousands
@@ -79,7 +79,7 @@ export class ObservedServices {
     this.#services = services;
     this.#slices = slices;
     this.#options = options;
-    slices.addIndex(byService, (slice) => serviceKeyOf(slice) ?? []);
+    slices.addIndex(serviceIndexName, (slice) => serviceKeyOf(slice) ?? []);
     const serviceChanged = ({ metadata }: Observed<Service>) => {
       this.#changedKeys.add(`${metadata.namespace}/${metadata.name}`);
       onChange();
@@ -98,7 +98,7 @@ export class ObservedServices {
   }
 
   slicesOf(key: string): readonly Observed<EndpointSlice>[] {
-    return this.#slices.byIndex(byService, key);
+    return this.#slices.byIndex(serviceIndexName, key);
   }
 
   /**

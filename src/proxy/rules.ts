@@ -48,9 +48,9 @@ export function proxyListeners(
   slices: Iterable<Observed<EndpointSlice>>,
   options: RuleOptions = {},
 ): Listener[] {
-  const slicesOf = groupByService(slices);
+  const slicesByService = groupByService(slices);
   return sortByKey(
-    [...services].flatMap((service) => serviceListeners(service, slicesOf.get(keyOf(service)) ?? [], options)),
+    [...services].flatMap((service) => serviceListeners(service, slicesByService.get(keyOf(service)) ?? [], options)),
   );
 }
 
@@ -107,8 +107,8 @@ function otherPortsListener(
   slices: readonly Observed<EndpointSlice>[],
   options: RuleOptions,
 ): Listener {
-  const withPort = slices.map((slice) => ({ ...slice, ports: [placeholderPort] }));
-  const { cluster, local } = usableEndpoints(candidatesFor(withPort, placeholderPort, options), options);
+  const placeholderSlices = slices.map((slice) => ({ ...slice, ports: [placeholderPort] }));
+  const { cluster, local } = usableEndpoints(candidatesFor(placeholderSlices, placeholderPort, options), options);
   return {
     key: `${keyOf(service)}:*`,
     protocol: "TCP",
@@ -136,12 +136,12 @@ export function restrictedPodProblems(
   { isRestricted = () => false }: RuleOptions,
 ): string[] {
   if (parseProxyAnnotations(service).relay === undefined) return [];
-  const skipped = slices
+  const restrictedAddresses = slices
     .flatMap(({ endpoints }) => endpoints.flatMap(({ addresses }) => addresses))
     .filter(isRestricted);
-  if (skipped.length === 0) return [];
+  if (restrictedAddresses.length === 0) return [];
   return [
-    `pod ${skipped[0]} gets no traffic from this Service: a NetworkPolicy restricts its clients, and the Service's annotations select the userspace proxy, which hides source IPs. The same applies to every such pod. Remove the annotations or the policy`,
+    `pod ${restrictedAddresses[0]} gets no traffic from this Service: a NetworkPolicy restricts its clients, and the Service's annotations select the userspace proxy, which hides source IPs. The same applies to every such pod. Remove the annotations or the policy`,
   ];
 }
 
@@ -172,7 +172,7 @@ function portListeners(
   const localOnly =
     local.length === 0 && cluster.length > 0 ? ({ endpoints: local, isSilent: true } as const) : { endpoints: local };
   // If all endpoints are local, replies pass through this node anyway, so the source IP can be preserved as in Docker.
-  const isAllLocal = cluster.every(({ address }) => local.some((own) => own.address === address));
+  const isAllLocal = cluster.every(({ address }) => local.some((localEndpoint) => localEndpoint.address === address));
   const externalTraffic =
     spec.externalTrafficPolicy === "Local" && routeEndpoints === undefined
       ? ({ exposure: "local", ...localOnly, inside: cluster } as const)
@@ -294,13 +294,13 @@ export function listsAsReady(
 
 /** The addresses of this node's built-in DNS server, from the endpoints of the Service kube-dns. */
 export function dnsAddressesOf(slices: Iterable<Observed<EndpointSlice>>, nodeName: string | undefined): string[] {
-  const own = new Set<string>();
+  const localAddresses = new Set<string>();
   for (const { metadata, endpoints } of slices)
     if (metadata.namespace === "kube-system" && metadata.labels?.[serviceNameLabel] === "kube-dns")
       for (const endpoint of endpoints)
         if (nodeName !== undefined && endpoint.nodeName === nodeName && endpoint.targetRef === undefined)
-          for (const address of endpoint.addresses) own.add(address);
-  return [...own].sort();
+          for (const address of endpoint.addresses) localAddresses.add(address);
+  return [...localAddresses].sort();
 }
 
 /** The addresses of the endpoints on this node, including endpoints that specify no node. */
@@ -308,13 +308,13 @@ export function localEndpointAddresses(
   slices: Iterable<Observed<EndpointSlice>>,
   nodeName: string | undefined,
 ): string[] {
-  const own = new Set<string>();
+  const localAddresses = new Set<string>();
   for (const { addressType, endpoints } of slices)
     if (addressType === "IPv4")
       for (const endpoint of endpoints)
         if (nodeName === undefined || endpoint.nodeName === undefined || endpoint.nodeName === nodeName)
-          for (const address of endpoint.addresses) own.add(address);
-  return [...own].sort();
+          for (const address of endpoint.addresses) localAddresses.add(address);
+  return [...localAddresses].sort();
 }
 
 function groupByService(slices: Iterable<Observed<EndpointSlice>>): Map<string, Observed<EndpointSlice>[]> {

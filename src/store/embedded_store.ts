@@ -130,8 +130,8 @@ export async function startEmbeddedStore(
   } catch (error) {
     if (!(error instanceof StoreError && error.code === "Corrupt") || options.cluster === undefined) throw error;
     const membersFile = await readMembersFile(disk, directory);
-    const others = membersFile?.members.filter(({ publicKey }) => publicKey !== options.cluster?.publicKey) ?? [];
-    if (membersFile === undefined || others.length === 0) throw error;
+    const otherMembers = membersFile?.members.filter(({ publicKey }) => publicKey !== options.cluster?.publicKey) ?? [];
+    if (membersFile === undefined || otherMembers.length === 0) throw error;
     options.log.error("the store is damaged; fetching its data from the other members", {
       error: describeError(error),
     });
@@ -172,7 +172,7 @@ async function startFromDisk(options: EmbeddedStoreOptions): Promise<ClusterStor
     );
   }
   const { clusterId, memberId } = snapshot.state;
-  const contents = await Wal.open({
+  const walContents = await Wal.open({
     disk,
     clock: options.clock,
     random,
@@ -183,14 +183,14 @@ async function startFromDisk(options: EmbeddedStoreOptions): Promise<ClusterStor
     snapshot: snapshot.state,
   });
   // Compare only the cluster IDs. The member IDs may differ, because the snapshot may have come from a peer.
-  if (contents.clusterId !== clusterId) {
-    await contents.wal.close();
+  if (walContents.clusterId !== clusterId) {
+    await walContents.wal.close();
     throw new StoreError("Corrupt", `The log in ${walDirectory} and the snapshot belong to different clusters`);
   }
   // Load the known peers from members.json too. A joining member that stopped before receiving a snapshot has no other
   // list of its peers.
   const knownMembers = options.slot ?? (await readMembersFile(disk, directory));
-  return EmbeddedStore.start(options, snapshot, contents, knownMembers?.members ?? []);
+  return EmbeddedStore.start(options, snapshot, walContents, knownMembers?.members ?? []);
 }
 
 /**
@@ -240,10 +240,10 @@ class EmbeddedStore implements ClusterStore {
   static async start(
     options: EmbeddedStoreOptions,
     snapshot: LoadedSnapshot,
-    contents: Awaited<ReturnType<typeof Wal.open>>,
+    walContents: Awaited<ReturnType<typeof Wal.open>>,
     knownMembers: readonly Member[],
   ): Promise<EmbeddedStore> {
-    const store = new EmbeddedStore(options, snapshot, contents);
+    const store = new EmbeddedStore(options, snapshot, walContents);
     try {
       await store.#replica.start(knownMembers);
     } catch (error) {
@@ -258,7 +258,7 @@ class EmbeddedStore implements ClusterStore {
   private constructor(
     options: EmbeddedStoreOptions,
     snapshot: LoadedSnapshot,
-    contents: Awaited<ReturnType<typeof Wal.open>>,
+    walContents: Awaited<ReturnType<typeof Wal.open>>,
   ) {
     this.#options = options;
     if (options.compaction !== "off")
@@ -283,7 +283,7 @@ class EmbeddedStore implements ClusterStore {
         onFailure: options.onFailure,
       },
       snapshot,
-      contents,
+      walContents,
     );
     const hasRegister = cluster?.witness !== undefined;
     const guardRename = cluster?.guardRename;

@@ -54,10 +54,10 @@ function combineChecks(annotations: Annotations, checks: Checks): (HttpAccessFil
 }
 
 function rangesOf(annotations: Annotations, name: string): { valid: string[]; problem?: string } {
-  const all = commaSeparated(annotations.take(name) ?? "");
-  const valid = all.filter((range) => parseCidr(range) !== undefined);
-  const invalid = all.filter((range) => !valid.includes(range)).map((range) => JSON.stringify(range));
-  if (all.length === 0) return { valid, problem: "it is empty" };
+  const entries = commaSeparated(annotations.take(name) ?? "");
+  const valid = entries.filter((range) => parseCidr(range) !== undefined);
+  const invalid = entries.filter((range) => !valid.includes(range)).map((range) => JSON.stringify(range));
+  if (entries.length === 0) return { valid, problem: "it is empty" };
   return invalid.length === 0 ? { valid } : { valid, problem: `not an IP address or CIDR: ${invalid.join(", ")}` };
 }
 

@@ -31,8 +31,8 @@ export function basicAuthOf(annotations: Annotations, context: AnnotationContext
   // auth-file in another namespace is still accepted for compatibility.
   if (reference.isForeign && secretType === "auth-map")
     return blockIngress("auth-secret", crossNamespaceProblem("Secret", reference));
-  const use = secretType === "auth-map" ? "auth-map" : "auth-file";
-  const secretObject = context.objects.secret(reference.namespace, reference.name, use);
+  const secretUse = secretType === "auth-map" ? "auth-map" : "auth-file";
+  const secretObject = context.objects.secret(reference.namespace, reference.name, secretUse);
   if (secretObject === undefined) return blockIngress("auth-secret", `Secret "${secretName}" does not exist`);
   const { data = {} } = secretObject;
   const file =
@@ -73,6 +73,6 @@ function reportUsers(lines: readonly string[], reference: ObjectReference, { rep
   if (userProblems.length === 0) return;
   const overflowNote =
     userProblems.length > maxReportedUsers ? ` (and ${userProblems.length - maxReportedUsers} more)` : "";
-  const listed = `${userProblems.slice(0, maxReportedUsers).join(", ")}${overflowNote}`;
-  report("PasswordUnusable", `some users of Secret "${name}" cannot sign in: ${listed}. Hash with "htpasswd -B"`);
+  const problemList = `${userProblems.slice(0, maxReportedUsers).join(", ")}${overflowNote}`;
+  report("PasswordUnusable", `some users of Secret "${name}" cannot sign in: ${problemList}. Hash with "htpasswd -B"`);
 }

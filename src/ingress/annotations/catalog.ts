@@ -412,8 +412,8 @@ const suggestsAccessControl =
 /** Looks up an annotation in the catalog. Returns undefined if it belongs to none of the listed controllers. */
 export function classify(key: string): Classification | undefined {
   const name = canonicalName(key);
-  const known = byName.get(name);
-  if (known !== undefined) return known;
+  const catalogEntry = byName.get(name);
+  if (catalogEntry !== undefined) return catalogEntry;
   const prefix = catalog.flatMap(({ prefixes }) => prefixes).find((candidate) => name.startsWith(candidate));
   // Keys such as "traefik.io/..." are not Traefik 1 labels.
   if (prefix === undefined || name.includes("/", prefix.length)) return undefined;

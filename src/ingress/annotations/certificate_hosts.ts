@@ -67,10 +67,10 @@ type RequirementsOf = (namespace: string | undefined, host: string) => Requireme
 
 function filterOf(ingress: Observed<Ingress>, objects: AnnotationContext["objects"]): HttpFilter | undefined {
   const annotations = new Annotations(ingress.metadata.annotations ?? {});
-  const problems = () =>
+  const certificateProblems = () =>
     annotations.notApplied().unenforcedAccessRules.filter((entry) => /^\S*\/auth-tls-/.test(entry));
   const filter = clientCertificateFilter(annotations, { ingress, objects, report() {} });
-  if (annotations.has("auth-tls-secret") && problems().length > 0) return closedRouteFilter;
+  if (annotations.has("auth-tls-secret") && certificateProblems().length > 0) return closedRouteFilter;
   return filter?.type === "clientCertificate" ? filter : undefined;
 }
 
@@ -101,9 +101,9 @@ function applyRequirements(hosts: readonly HttpHost[], requirementsOf: Requireme
   for (const { name, routes } of hosts) {
     if (name !== "" && !name.startsWith("*.")) continue;
     for (const route of routes) {
-      const found = requirementsOf(namespaceOfRoute(route), name);
-      if (found.length > 0 && (name === "" || !defaultHostRouteKeys.has(route.key)))
-        inheritedRequirements.set(route.key, found);
+      const wildcardRequirements = requirementsOf(namespaceOfRoute(route), name);
+      if (wildcardRequirements.length > 0 && (name === "" || !defaultHostRouteKeys.has(route.key)))
+        inheritedRequirements.set(route.key, wildcardRequirements);
     }
   }
   return hosts.map((host) => ({
@@ -115,10 +115,10 @@ function applyRequirements(hosts: readonly HttpHost[], requirementsOf: Requireme
       // An inherited requirement is replaced only by a requirement from the route's own namespace. Otherwise any
       // namespace that shares the host could remove the inherited requirement.
       const isReplaced = hostRequirements.some(({ source }) => source.metadata.namespace === namespace);
-      const all = isReplaced
+      const routeRequirements = isReplaced
         ? hostRequirements
         : [...(inheritedRequirements.get(route.key) ?? []), ...hostRequirements];
-      return all.reduce((guarded, { filter }) => withFilter(guarded, filter), route);
+      return routeRequirements.reduce((guarded, { filter }) => withFilter(guarded, filter), route);
     }),
   }));
 }

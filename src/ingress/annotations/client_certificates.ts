@@ -92,9 +92,9 @@ function parseTrust({ data = {} }: Observed<Secret>): Trust {
   if (certificates.length === 0 || !certificates.every(isCertificate))
     return { problem: 'has no key "ca.crt" with valid PEM certificates' };
   if (crl === undefined || crl === "") return { ca: certificates.join("") };
-  const lists = pemBlocks(decodeBase64Text(crl), "X509 CRL");
-  if (lists.length === 0) return { problem: 'has a key "ca.crl" that is not a PEM revocation list' };
-  return { ca: certificates.join(""), crl: lists.join("") };
+  const revocationLists = pemBlocks(decodeBase64Text(crl), "X509 CRL");
+  if (revocationLists.length === 0) return { problem: 'has a key "ca.crl" that is not a PEM revocation list' };
+  return { ca: certificates.join(""), crl: revocationLists.join("") };
 }
 
 function isCertificate(pem: string): boolean {

@@ -29,14 +29,14 @@ export function corsFilter(annotations: Annotations): NginxCors | undefined {
  * entry is invalid.
  */
 function originsOf(annotations: Annotations): string[] {
-  const listed = commaSeparated(annotations.take("cors-allow-origin") ?? "*");
-  const invalid = listed.filter((origin) => !originPattern.test(origin));
+  const listedOrigins = commaSeparated(annotations.take("cors-allow-origin") ?? "*");
+  const invalid = listedOrigins.filter((origin) => !originPattern.test(origin));
   if (invalid.length > 0)
     annotations.ignore(
       "cors-allow-origin",
       `${JSON.stringify(invalid.join(", "))} must be scheme://host[:port], without a path`,
     );
-  return listed.filter((origin) => originPattern.test(origin)).map((origin) => origin.toLowerCase());
+  return listedOrigins.filter((origin) => originPattern.test(origin)).map((origin) => origin.toLowerCase());
 }
 
 /** Validates a list of tokens, and joins it into one line if the YAML spreads it over several. */

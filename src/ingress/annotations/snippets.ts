@@ -21,8 +21,8 @@ const tokenPattern = /\s+|#[^\n]*|([;{}])|"((?:[^"\\]|\\.)*)"|'((?:[^'\\]|\\.)*)
  * optional.
  */
 export function parseSnippet(text: string): Directive[] | undefined {
-  const top: Directive[] = [];
-  const openBlocks = [top];
+  const topLevelDirectives: Directive[] = [];
+  const openBlocks = [topLevelDirectives];
   let tokens: string[] = [];
   let parsedLength = 0;
   const finishDirective = (block?: Directive[]) => {
@@ -31,8 +31,8 @@ export function parseSnippet(text: string): Directive[] | undefined {
     if (block !== undefined) openBlocks.push(block);
     tokens = [];
   };
-  for (const [all, punctuation, doubleQuoted, singleQuoted, bare] of text.matchAll(tokenPattern)) {
-    parsedLength += all.length;
+  for (const [matchedText, punctuation, doubleQuoted, singleQuoted, bare] of text.matchAll(tokenPattern)) {
+    parsedLength += matchedText.length;
     const value = doubleQuoted ?? singleQuoted ?? bare;
     if (value !== undefined) tokens.push(value.replace(/\\(["'\\])/g, "$1"));
     else if (punctuation === "}") {
@@ -45,7 +45,7 @@ export function parseSnippet(text: string): Directive[] | undefined {
   }
   if (parsedLength < text.length || openBlocks.length > 1) return undefined;
   if (tokens.length > 0) finishDirective();
-  return top;
+  return topLevelDirectives;
 }
 
 const maxDepth = 32;

@@ -25,7 +25,7 @@ const entryPointNames = [
   ...annotationNamesFor("frontend-entry-points", "traefik.frontend.entrypoints"),
 ];
 const redirectNames = annotationNamesFor("redirect-entry-point", "traefik.frontend.redirect.entrypoint");
-const tlsName = `${traefikPrefix}router.tls`;
+const tlsAnnotation = `${traefikPrefix}router.tls`;
 
 /**
  * Returns the schemes on which the Ingress is served. At least one is always true. Even an Ingress that only returns
@@ -34,11 +34,11 @@ const tlsName = `${traefikPrefix}router.tls`;
 export function servedSchemes(annotations: Annotations): Schemes {
   let schemes = { http: !requiresTls(annotations), https: true };
   for (const name of entryPointNames) {
-    const listed = commaSeparated(annotations.take(name) ?? "");
-    if (listed.length === 0) continue;
-    const http = schemes.http && listed.some((entryPoint) => httpEntryPoints.includes(entryPoint));
-    const https = schemes.https && listed.some((entryPoint) => httpsEntryPoints.includes(entryPoint));
-    const unknownEntryPoints = listed
+    const entryPoints = commaSeparated(annotations.take(name) ?? "");
+    if (entryPoints.length === 0) continue;
+    const http = schemes.http && entryPoints.some((entryPoint) => httpEntryPoints.includes(entryPoint));
+    const https = schemes.https && entryPoints.some((entryPoint) => httpsEntryPoints.includes(entryPoint));
+    const unknownEntryPoints = entryPoints
       .filter((entryPoint) => !httpEntryPoints.includes(entryPoint) && !httpsEntryPoints.includes(entryPoint))
       .join(", ");
     if (http || https) {
@@ -52,7 +52,7 @@ export function servedSchemes(annotations: Annotations): Schemes {
     else
       annotations.markUnenforceable(
         name,
-        `the entry point ${listed.join(", ")} contradicts the Ingress's other annotations`,
+        `the entry point ${entryPoints.join(", ")} contradicts the Ingress's other annotations`,
       );
   }
   for (const name of redirectNames) {
@@ -71,7 +71,7 @@ export function servedSchemes(annotations: Annotations): Schemes {
 function requiresTls(annotations: Annotations): boolean {
   const hasOption = annotations
     .names()
-    .some((name) => name.startsWith(`${tlsName}.`) && annotations.peek(name) !== undefined);
-  const isSet = annotations.peek(tlsName) !== undefined;
-  return (annotations.flag(tlsName) ?? isSet) || hasOption;
+    .some((name) => name.startsWith(`${tlsAnnotation}.`) && annotations.peek(name) !== undefined);
+  const isSet = annotations.peek(tlsAnnotation) !== undefined;
+  return (annotations.flag(tlsAnnotation) ?? isSet) || hasOption;
 }

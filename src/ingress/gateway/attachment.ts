@@ -90,7 +90,7 @@ export function attachRoutes(
   objects: GatewayObjects,
   listeners: ReadonlyMap<string, readonly LiveListener[]>,
 ): AttachedRoute[] {
-  const all: TypedRoute[] = [
+  const allRoutes: TypedRoute[] = [
     ...objects.httpRoutes.toSorted(olderFirst).map((route) => ({ kind: "HTTPRoute", route }) as const),
     ...objects.grpcRoutes.toSorted(olderFirst).map((route) => ({ kind: "GRPCRoute", route }) as const),
     ...(objects.tlsRoutes ?? []).toSorted(olderFirst).map((route) => ({ kind: "TLSRoute", route }) as const),
@@ -98,7 +98,7 @@ export function attachRoutes(
     ...(objects.udpRoutes ?? []).toSorted(olderFirst).map((route) => ({ kind: "UDPRoute", route }) as const),
   ];
   const counts = new Map<string | undefined, RouteCount>();
-  return all.map((entry) => {
+  return allRoutes.map((entry) => {
     const { metadata, spec } = entry.route;
     const parents = (spec.parentRefs ?? []).flatMap((parentRef) => {
       const parentListeners = listeners.get(parentRefKey(parentRef, metadata.namespace));
@@ -164,15 +164,15 @@ function attach(
       "no listener allows routes of this kind from this namespace: check the listeners' allowedRoutes",
     );
   const routeHosts = (route.spec.hostnames ?? []).map((host) => host.toLowerCase());
-  const matching = allowingListeners.flatMap((listener) => {
+  const matchingListeners = allowingListeners.flatMap((listener) => {
     const hosts = (routeHosts.length === 0 ? [""] : routeHosts).flatMap(
       (host) => intersectHosts(listener.hostname, host) ?? [],
     );
     return hosts.length === 0 ? [] : [{ listener, hosts: [...new Set(hosts)] }];
   });
-  if (matching.length === 0)
+  if (matchingListeners.length === 0)
     return rejection("NoMatchingListenerHostname", `no listener has a hostname that matches ${routeHosts.join(", ")}`);
-  return { listeners: matching, accepted: trueCondition("Accepted") };
+  return { listeners: matchingListeners, accepted: trueCondition("Accepted") };
 }
 
 function allowsNamespace(

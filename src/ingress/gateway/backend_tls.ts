@@ -99,13 +99,13 @@ export class BackendTlsPolicies {
       const ancestors = uses.map(([gateway, isAppliedValues]) => {
         const { accepted, resolvedRefs } = this.#resolve(policy);
         const remark = "the policy does not apply to TCPRoutes, UDPRoutes and TLS passthrough";
-        const verdict = isAppliedValues.has(true)
+        const acceptedCondition = isAppliedValues.has(true)
           ? withRemark(
               this.#targetProblem(policy) ?? outdatedCondition ?? accepted,
               isAppliedValues.has(false) ? remark : undefined,
             )
           : falseCondition("Accepted", "Invalid", remark);
-        return { gateway, conditions: [verdict, resolvedRefs] };
+        return { gateway, conditions: [acceptedCondition, resolvedRefs] };
       });
       return { policy, ancestors };
     });

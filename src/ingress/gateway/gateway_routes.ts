@@ -73,15 +73,15 @@ export function gatewayRoutes(
   const placements = new Placements(objects, owners, clientCertificates.ids);
   const routes = attachRoutes(objects, listeners).map((route) => placements.add(route));
   const programmedListeners = gateways.flatMap((served) => served.listeners).filter(({ isProgrammed }) => isProgrammed);
-  const { open, rejected } = groupByPort(programmedListeners);
+  const { open: listenersByPort, rejected } = groupByPort(programmedListeners);
   return {
-    listeners: [...open].map(([port, live]) =>
-      proxyListener(port, live, placements, port === 443 ? ingressHosts : [], owners),
+    listeners: [...listenersByPort].map(([port, portListeners]) =>
+      proxyListener(port, portListeners, placements, port === 443 ? ingressHosts : [], owners),
     ),
     forwardedPorts: programmedListeners
       .filter(({ nodePort }) => nodePort === undefined)
       .map((listener) => forwardedPort(listener, placements)),
-    certificates: certificatesOf([...open.values()].flat()),
+    certificates: certificatesOf([...listenersByPort.values()].flat()),
     clientCertificates: clientCertificates.certificates,
     classes,
     gateways: gateways.map((served) =>
@@ -164,22 +164,22 @@ function forwardedPort(listener: LiveListener, { streams }: Placements): Forward
  * Gateway. Listeners with a different protocol are rejected.
  */
 function groupByPort(listeners: readonly LiveListener[]) {
-  const open = new Map<number, LiveListener[]>();
+  const listenersByPort = new Map<number, LiveListener[]>();
   const rejected = new Map<LiveListener, PortProblem>();
   for (const listener of listeners) {
     const { nodePort: port, spec } = listener;
     if (port === undefined || listener.awaitsService) continue;
-    const [first] = open.get(port) ?? [];
+    const [first] = listenersByPort.get(port) ?? [];
     const establishedProtocol = { 80: "HTTP", 443: "HTTPS" }[port] ?? first?.spec.protocol ?? spec.protocol;
     if (portProtocol(establishedProtocol) === portProtocol(spec.protocol))
-      open.set(port, [...(open.get(port) ?? []), listener]);
+      listenersByPort.set(port, [...(listenersByPort.get(port) ?? []), listener]);
     else
       rejected.set(listener, {
         state: "unavailable",
         message: `port ${port} on the nodes is already used for ${establishedProtocol}`,
       });
   }
-  return { open, rejected };
+  return { open: listenersByPort, rejected };
 }
 
 function clientCertificatesOf(gateways: readonly ServedGateway[], objects: GatewayObjects) {

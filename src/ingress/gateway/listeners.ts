@@ -141,11 +141,11 @@ export function listenersOf(
 
 function unsupportedSetting({ protocol, filters = [] }: Spec): GatewayCondition | undefined {
   if (!routeKinds.has(protocol)) {
-    const known = [...routeKinds.keys()].join(", ");
+    const supportedProtocols = [...routeKinds.keys()].join(", ");
     return falseCondition(
       "Accepted",
       "UnsupportedProtocol",
-      `protocol ${protocol} is not supported: use one of ${known}`,
+      `protocol ${protocol} is not supported: use one of ${supportedProtocols}`,
     );
   }
   // A filter can be access control, so the listener must not be served without it.
@@ -159,9 +159,9 @@ function conflictWith(
   protocol: string,
   hostname: string,
 ): GatewayCondition | undefined {
-  const first = earlier[0]?.spec.protocol;
-  if (first !== undefined && portProtocol(first) !== portProtocol(protocol))
-    return falseCondition("Accepted", "ProtocolConflict", `an earlier listener uses this port for ${first}`);
+  const earlierProtocol = earlier[0]?.spec.protocol;
+  if (earlierProtocol !== undefined && portProtocol(earlierProtocol) !== portProtocol(protocol))
+    return falseCondition("Accepted", "ProtocolConflict", `an earlier listener uses this port for ${earlierProtocol}`);
   if (earlier.some((item) => item.hostname === hostname))
     return falseCondition("Accepted", "HostnameConflict", "an earlier listener has the same port and hostname");
   return undefined;
@@ -171,13 +171,13 @@ function supportedKinds({ protocol, allowedRoutes }: Spec): {
   readonly kinds: readonly RouteKind[];
   readonly problem: GatewayCondition | undefined;
 } {
-  const known = routeKinds.get(protocol) ?? [];
+  const protocolKinds = routeKinds.get(protocol) ?? [];
   const requestedKinds = allowedRoutes?.kinds ?? [];
-  if (requestedKinds.length === 0 || known.length === 0)
-    return { kinds: known.map((kind) => ({ group: gatewayGroup, kind })), problem: undefined };
-  const isKnown = ({ group = gatewayGroup, kind }: RouteKind) => group === gatewayGroup && known.includes(kind);
+  if (requestedKinds.length === 0 || protocolKinds.length === 0)
+    return { kinds: protocolKinds.map((kind) => ({ group: gatewayGroup, kind })), problem: undefined };
+  const isKnown = ({ group = gatewayGroup, kind }: RouteKind) => group === gatewayGroup && protocolKinds.includes(kind);
   const unsupportedKinds = requestedKinds.filter((item) => !isKnown(item)).map(({ kind }) => kind);
-  const message = `${unsupportedKinds.join(", ")}: protocol ${protocol} supports only ${known.join(" and ")}`;
+  const message = `${unsupportedKinds.join(", ")}: protocol ${protocol} supports only ${protocolKinds.join(" and ")}`;
   return {
     kinds: requestedKinds.filter(isKnown).map(({ kind }) => ({ group: gatewayGroup, kind })),
     problem: unsupportedKinds.length === 0 ? undefined : falseCondition("ResolvedRefs", "InvalidRouteKinds", message),

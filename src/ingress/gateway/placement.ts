@@ -122,12 +122,15 @@ export class Placements {
       problems.find((problem) => problem.type === type && problem.status === status);
     const rejectionCondition =
       rejection && (isPlaced ? trueCondition : falseCondition)("Accepted", rejection.reason, rejection.message);
-    const verdict =
+    const acceptedOverride =
       accepted.status === "True"
         ? (findProblem("Accepted", "False") ?? rejectionCondition ?? findProblem("Accepted", "True"))
         : undefined;
     return [
-      withRemark(verdict ?? accepted, isShadowed ? "an older route on the same listener gets the traffic" : undefined),
+      withRemark(
+        acceptedOverride ?? accepted,
+        isShadowed ? "an older route on the same listener gets the traffic" : undefined,
+      ),
       findProblem("ResolvedRefs", "False") ?? trueCondition("ResolvedRefs"),
     ];
   }
@@ -169,10 +172,10 @@ export class Placements {
 
   /** Parses the route's rules for a listener. Without a listener, only the `problems` of the result are meaningful. */
   #parseRules(attached: AttachedRoute, listener?: LiveListener): ParsedRules {
-    const isOpaque = listener === undefined || listener.nodePort === undefined || listener.isPassthrough;
+    const forwardsRawBytes = listener === undefined || listener.nodePort === undefined || listener.isPassthrough;
     const tlsFor = (target: PolicyTarget) => {
-      if (listener !== undefined) this.policies.recordUse(target, listener.gateway, !isOpaque);
-      return isOpaque ? undefined : this.policies.tlsFor(target);
+      if (listener !== undefined) this.policies.recordUse(target, listener.gateway, !forwardsRawBytes);
+      return forwardsRawBytes ? undefined : this.policies.tlsFor(target);
     };
     const parsedRules =
       attached.kind === "HTTPRoute"

@@ -24,8 +24,8 @@ export interface ListenerStream extends Placement {
   readonly backends: readonly HttpBackend[];
 }
 
-const breadthRank = (host: string) => (host === "" ? 2 : host.startsWith("*.") ? 1 : 0);
-export const bySpecificity = (a: string, b: string) => breadthRank(a) - breadthRank(b) || b.length - a.length;
+const wildcardRank = (host: string) => (host === "" ? 2 : host.startsWith("*.") ? 1 : 0);
+export const bySpecificity = (a: string, b: string) => wildcardRank(a) - wildcardRank(b) || b.length - a.length;
 
 /**
  * Returns, for each Gateway, the listener whose hostname best matches `name`. Skips a wildcard listener from a
@@ -59,7 +59,7 @@ export function gatewayHosts(
   const httpListeners = listeners.filter(({ spec }) => spec.protocol !== "TLS");
   if (httpListeners.length === 0) return [];
   const names = new Set([...httpListeners.map(({ hostname }) => hostname), ...placements.map(({ host }) => host)]);
-  const isWildcard = ({ host }: ListenerRoute) => breadthRank(host) > 0;
+  const isWildcard = ({ host }: ListenerRoute) => wildcardRank(host) > 0;
   const wildcardRoutes = placements.filter(isWildcard);
   const exactRoutesByHost = Map.groupBy(
     placements.filter((placement) => !isWildcard(placement)),
@@ -99,13 +99,13 @@ export function tlsRoutesOf(
   owners: HostOwners,
 ): TlsRoute[] {
   const byHost = Map.groupBy(placements, ({ host }) => host);
-  const wildcardRoutes = placements.filter(({ host }) => breadthRank(host) > 0);
-  const https = new Set(httpsHosts);
-  const otherHosts = [...listeners.map(({ hostname }) => hostname), ...https, ...owners.hosts()];
+  const wildcardRoutes = placements.filter(({ host }) => wildcardRank(host) > 0);
+  const httpsHostSet = new Set(httpsHosts);
+  const otherHosts = [...listeners.map(({ hostname }) => hostname), ...httpsHostSet, ...owners.hosts()];
   const hostsUnderWildcards = otherHosts.filter((name) => wildcardRoutes.some(({ host }) => coversHost(host, name)));
   return [...new Set([...byHost.keys(), ...hostsUnderWildcards])].sort().map((name) => {
     const applicableListeners = bestListeners(listeners, name, owners);
-    const [best] = [...(byHost.get(name) ?? []), ...(https.has(name) ? [] : wildcardRoutes)]
+    const [best] = [...(byHost.get(name) ?? []), ...(httpsHostSet.has(name) ? [] : wildcardRoutes)]
       .filter(
         ({ listener, host, namespace }) =>
           applicableListeners.has(listener) &&

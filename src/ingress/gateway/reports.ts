@@ -47,9 +47,9 @@ export function gatewayReport({ gateway, sets, listeners }: ServedGateway, sourc
   const reportsOf = (parent: LiveListener["parent"]) =>
     (byParent.get(parent) ?? []).map((item) => listenerReport(item, sources));
   const gatewayListeners = reportsOf(gateway);
-  const setReports = sets.map((set) => setReport(set, reportsOf(set)));
-  const allListeners = [...gatewayListeners, ...setReports.flatMap((item) => item.listeners)];
-  const unresolved = gatewayListeners.filter((item) => !isTrue(item, "ResolvedRefs")).map(({ name }) => name);
+  const listenerSetReports = sets.map((set) => listenerSetReport(set, reportsOf(set)));
+  const allListeners = [...gatewayListeners, ...listenerSetReports.flatMap((item) => item.listeners)];
+  const unresolvedNames = gatewayListeners.filter((item) => !isTrue(item, "ResolvedRefs")).map(({ name }) => name);
   const isInsecure = listeners.some(({ clientValidation }) => clientValidation?.verify === "any");
   const ports = listeners
     .filter(({ isAccepted }) => isAccepted)
@@ -66,9 +66,13 @@ export function gatewayReport({ gateway, sets, listeners }: ServedGateway, sourc
             "no listener can be served",
           ),
       sources.clientCertificateProblem ??
-        (unresolved.length === 0
+        (unresolvedNames.length === 0
           ? trueCondition("ResolvedRefs")
-          : falseCondition("ResolvedRefs", "ListenersNotResolved", `invalid references in: ${unresolved.join(", ")}`)),
+          : falseCondition(
+              "ResolvedRefs",
+              "ListenersNotResolved",
+              `invalid references in: ${unresolvedNames.join(", ")}`,
+            )),
       ...(isInsecure
         ? [
             trueCondition(
@@ -80,7 +84,7 @@ export function gatewayReport({ gateway, sets, listeners }: ServedGateway, sourc
         : []),
     ],
     listeners: gatewayListeners,
-    sets: setReports,
+    sets: listenerSetReports,
     ports: [...new Map(ports).values()],
   };
 }
@@ -113,13 +117,16 @@ function acceptedCondition(
   gatewayListeners: readonly ListenerReport[],
   allListeners: readonly ListenerReport[],
 ): GatewayCondition {
-  const rejected = gatewayListeners.filter((item) => !isTrue(item, "Accepted")).map(({ name }) => name);
-  if (rejected.length === 0) return trueCondition("Accepted");
+  const rejectedNames = gatewayListeners.filter((item) => !isTrue(item, "Accepted")).map(({ name }) => name);
+  if (rejectedNames.length === 0) return trueCondition("Accepted");
   const buildCondition = allListeners.some((item) => isTrue(item, "Accepted")) ? trueCondition : falseCondition;
-  return buildCondition("Accepted", "ListenersNotValid", `not accepted: ${rejected.join(", ")}`);
+  return buildCondition("Accepted", "ListenersNotValid", `not accepted: ${rejectedNames.join(", ")}`);
 }
 
-function setReport(set: Observed<ListenerSet>, listeners: readonly ListenerReport[]): GatewayReport["sets"][number] {
+function listenerSetReport(
+  set: Observed<ListenerSet>,
+  listeners: readonly ListenerReport[],
+): GatewayReport["sets"][number] {
   const rejectedReport = (reason: string, message: string) => ({
     set,
     listeners,

@@ -96,7 +96,7 @@ function readRules(
     const backends = backendsOf(rule.backendRefs ?? [], backendFilters, referrer, objects);
     const { request, backendRequest } = rule.timeouts ?? {};
     const [requestTimeoutMs, responseTimeoutMs] = [durationMs(request), durationMs(backendRequest)];
-    const shared = {
+    const commonFields = {
       key: `${kind.toLowerCase()}/${namespace}/${name}/${index}`,
       ...(filters === undefined || filters.length === 0 ? {} : { filters }),
       // A rule must not be served without one of its filters. With no backends, it responds with 500.
@@ -110,7 +110,7 @@ function readRules(
     if ((rule.retry?.attempts ?? 0) > maxRetries)
       problems.push(trueCondition("Accepted", "Accepted", `retry.attempts is limited to ${maxRetries}`));
     problems.push(...matches.flatMap(regexProblems));
-    return matches.map((match): HttpRoute => ({ ...shared, ...match }));
+    return matches.map((match): HttpRoute => ({ ...commonFields, ...match }));
   });
   return { routes, backends: [], problems };
 }
@@ -168,12 +168,13 @@ function grpcMatch({ method: methodMatch = {}, headers }: DeepReadonly<GrpcRoute
 
 /** Converts header or query matches. If several have the same name, only the first applies. */
 function valueMatches(matches: readonly DeepReadonly<ValueMatch>[], inLowerCase: boolean): HttpValueMatch[] {
-  const found = new Map<string, HttpValueMatch>();
+  const matchesByName = new Map<string, HttpValueMatch>();
   for (const { name: declaredName, type, value } of matches) {
     const name = inLowerCase ? declaredName.toLowerCase() : declaredName;
-    if (!found.has(name)) found.set(name, { name, type: type === "RegularExpression" ? "regex" : "exact", value });
+    if (!matchesByName.has(name))
+      matchesByName.set(name, { name, type: type === "RegularExpression" ? "regex" : "exact", value });
   }
-  return [...found.values()];
+  return [...matchesByName.values()];
 }
 
 /** Parses a duration such as "1h30m" or "500ms". "0s" means no timeout, and gives undefined. */

@@ -131,9 +131,12 @@ export class HostOwners {
 
   /** Whether objects in `namespace` may use `host` in their rules. */
   allows(namespace: string, host: string, listener?: string): boolean {
-    const found = this.#ownership(host);
-    if (found === undefined || found.owner === namespace || this.isSharedWith(namespace, host)) return true;
-    return found.inheritedRoles.get(namespace) === "kept" || (listener !== undefined && found.listeners.has(listener));
+    const ownership = this.#ownership(host);
+    if (ownership === undefined || ownership.owner === namespace || this.isSharedWith(namespace, host)) return true;
+    return (
+      ownership.inheritedRoles.get(namespace) === "kept" ||
+      (listener !== undefined && ownership.listeners.has(listener))
+    );
   }
 
   /** Whether the sharing annotation of the host's owner allows `namespace`. */
@@ -173,27 +176,28 @@ export class HostOwners {
   }
 
   /** The records for the leader to write: each namespace's role for each host. */
-  records(released: ReadonlySet<string> = new Set()): Map<string, Map<string, HostRole>> {
+  records(releasedHosts: ReadonlySet<string> = new Set()): Map<string, Map<string, HostRole>> {
     const records = new Map<string, Map<string, HostRole>>();
     for (const [host, { owner, absentOwner, inheritedRoles }] of this.#byHost) {
-      if (released.has(host)) continue;
-      const set = (namespace: string, role: HostRole) =>
+      if (releasedHosts.has(host)) continue;
+      const setRole = (namespace: string, role: HostRole) =>
         records.set(namespace, (records.get(namespace) ?? new Map<string, HostRole>()).set(host, role));
-      for (const [namespace, role] of inheritedRoles) set(namespace, role);
+      for (const [namespace, role] of inheritedRoles) setRole(namespace, role);
       for (const { namespace, listener } of this.#claims.get(host) ?? [])
-        if (inheritedRoles.get(namespace) !== "kept" && this.allows(namespace, host, listener)) set(namespace, "guest");
-      set(absentOwner ?? owner, "owner");
+        if (inheritedRoles.get(namespace) !== "kept" && this.allows(namespace, host, listener))
+          setRole(namespace, "guest");
+      setRole(absentOwner ?? owner, "owner");
     }
     return records;
   }
 
   #applyRecords(host: string, recorded: RecordedRoles, terminatingNamespaces: ReadonlySet<string>): void {
     const claims = this.#claims.get(host) ?? [];
-    const withRole = (...roles: (HostRole | undefined)[]) =>
+    const findClaimWithRole = (...roles: (HostRole | undefined)[]) =>
       claims.find(({ namespace }) => roles.includes(recorded.get(namespace)));
-    const ownerClaim = claims.find(({ kind }) => kind === "console") ?? withRole("owner");
+    const ownerClaim = claims.find(({ kind }) => kind === "console") ?? findClaimWithRole("owner");
     const absentOwner = ownerClaim ? undefined : [...recorded].find(([, role]) => role === "owner")?.[0];
-    const activeNamespace = (ownerClaim ?? withRole("kept", "guest"))?.namespace;
+    const activeNamespace = (ownerClaim ?? findClaimWithRole("kept", "guest"))?.namespace;
     const namespace = activeNamespace ?? absentOwner;
     if (namespace === undefined || (activeNamespace === undefined && terminatingNamespaces.has(namespace))) return;
     if (activeNamespace === undefined) this.#unusedHosts.add(host);
@@ -227,9 +231,9 @@ export class HostOwners {
    */
   #keepSharing(claims: readonly HostClaim[]): void {
     const grant = (host: string | undefined, namespace: string, role: HostRole) => {
-      const found = host === undefined || host === defaultBackendClaim ? undefined : this.#byHost.get(host);
-      if (found === undefined || found.sharedWith !== undefined || found.owner === namespace) return;
-      if (found.inheritedRoles.get(namespace) !== "kept") found.inheritedRoles.set(namespace, role);
+      const ownership = host === undefined || host === defaultBackendClaim ? undefined : this.#byHost.get(host);
+      if (ownership === undefined || ownership.sharedWith !== undefined || ownership.owner === namespace) return;
+      if (ownership.inheritedRoles.get(namespace) !== "kept") ownership.inheritedRoles.set(namespace, role);
     };
     const wildcardClaims = new Map<string, HostClaim>();
     for (const claim of claims) {
@@ -262,8 +266,8 @@ export class HostOwners {
    */
   #wildcardOver(host: string): string | undefined {
     return wildcardsOver(host).find((wildcard, at) => {
-      const found = wildcard === host || !wildcard.includes(".", 2) ? undefined : this.#byHost.get(wildcard);
-      return found !== undefined && (at === 0 || found.isMultiLabel);
+      const ownership = wildcard === host || !wildcard.includes(".", 2) ? undefined : this.#byHost.get(wildcard);
+      return ownership !== undefined && (at === 0 || ownership.isMultiLabel);
     });
   }
 }

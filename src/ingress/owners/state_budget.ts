@@ -151,8 +151,8 @@ class Budget {
       this.#routeItems.set(host, items);
     }
     const { listeners, streamSources } = this.#translation.gateways;
-    const translated = listeners.find((listener) => listener.port === port)?.tlsRoutes ?? [];
-    const sourceByName = new Map(translated.map(({ name, backends }) => [name, streamSources.get(backends)]));
+    const originalTlsRoutes = listeners.find((listener) => listener.port === port)?.tlsRoutes ?? [];
+    const sourceByName = new Map(originalTlsRoutes.map(({ name, backends }) => [name, streamSources.get(backends)]));
     for (const route of tlsRoutes) {
       const source = sourceByName.get(route.name);
       const [bytes, closedBytes] = [sizes.sizeOf(route), sizes.sizeOf({ ...route, backends: [] })];
@@ -204,9 +204,11 @@ class Budget {
 
   result(): BudgetedState {
     const served = [...this.#items.values()].filter((item) => !this.#shed.has(item));
-    const used = new Set(served.flatMap(({ shared }) => [...shared]));
+    const usedSharedValues = new Set(served.flatMap(({ shared }) => [...shared]));
     const certificates = this.#state.certificates.filter((certificate) =>
-      certificate.id === undefined ? !this.#isShed(this.#certificateItems.get(certificate)) : used.has(certificate.id),
+      certificate.id === undefined
+        ? !this.#isShed(this.#certificateItems.get(certificate))
+        : usedSharedValues.has(certificate.id),
     );
     const listeners = this.#state.listeners.map((listener) => this.#reducedListener(listener));
     const shed = new Map([...this.#shed].map(({ source, namespace }) => [source, namespace]));

@@ -169,9 +169,9 @@ class ListenerTable {
     for (const to of parsed.hosts) {
       const from = wwwAlias(to);
       // Ignore cert-manager's temporary ACME challenge Ingress, which does not really serve the host.
-      const takesHost = ({ host, path }: Rule) => host === from && !path.startsWith(challengePath);
+      const servesAlias = ({ host, path }: Rule) => host === from && !path.startsWith(challengePath);
       const servingIngress = allIngresses.find(
-        ({ rules, defaultBackendRules }) => rules.some(takesHost) || defaultBackendRules.some(takesHost),
+        ({ rules, defaultBackendRules }) => rules.some(servesAlias) || defaultBackendRules.some(servesAlias),
       );
       const { owners } = this.#listener;
       if (from === undefined) ignore(`it needs a full hostname, not "${to}"`);

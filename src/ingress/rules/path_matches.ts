@@ -26,8 +26,8 @@ export function regexHosts(ingresses: readonly ParsedIngress[], owners: HostOwne
 export function pathMatches(parsed: ParsedIngress, rule: Rule, isRegexHost: boolean): HttpPathMatch[] {
   const { path, type } = rule;
   const literalMatch = plainMatch(parsed, rule);
-  const isOwnRegex = needsRegex(parsed.settings.rewrites, path);
-  const isRegex = isOwnRegex || (isRegexHost && isWrittenForNginx(parsed.ingress));
+  const requestsRegex = needsRegex(parsed.settings.rewrites, path);
+  const isRegex = requestsRegex || (isRegexHost && isWrittenForNginx(parsed.ingress));
   if (!isRegex || (path === "/" && type !== "Exact")) return [literalMatch];
 
   const regex = (value: string): HttpPathMatch => ({ type: "regex", value, ignoreCase: true });
@@ -35,13 +35,13 @@ export function pathMatches(parsed: ParsedIngress, rule: Rule, isRegexHost: bool
   if ("problem" in plan) {
     // The path was written as literal text, and is a regular expression only because of another Ingress on the host.
     // Match it as text.
-    if (!isOwnRegex) return [literalMatch];
+    if (!requestsRegex) return [literalMatch];
     const isGuarded = parsed.isClosed || parsed.guards.length > 0;
     const effect = isGuarded ? "Requests that it might match get 503" : "It matches no request";
     parsed.report("PathInvalid", `cannot use the regular expression ${path}: ${plan.problem}. ${effect}`);
   }
   if (type === "Exact") return [literalMatch, regex(path)];
-  const isDirectory = type === "Prefix" && path.endsWith("/") && !isOwnRegex;
+  const isDirectory = type === "Prefix" && path.endsWith("/") && !requestsRegex;
   if (!isDirectory) return [regex(path)];
   // Kubernetes defines that the Prefix "/foo/" also matches "/foo".
   return [regex(path), regex(`${withoutTrailingSlash(path).replace(/[\\^$.*+?()[\]{}|]/g, "\\$&")}$`)];
@@ -50,8 +50,9 @@ export function pathMatches(parsed: ParsedIngress, rule: Rule, isRegexHost: bool
 function plainMatch({ ingress, isClosed, guards }: ParsedIngress, { path, type }: Rule): HttpPathMatch {
   if (type === "Exact") return { type: "exact", value: path };
   // Traefik and F5 match a Prefix as text, so access control on "/wp-login" also covers "/wp-login.php".
-  const isGuardedText =
+  const protectsTextPrefix =
     (isWrittenForTraefik(ingress) || isWrittenForF5(ingress)) && (isClosed || guards.length > 0) && !path.endsWith("/");
-  if (path !== "/" && (type === "ImplementationSpecific" || isGuardedText)) return { type: "textPrefix", value: path };
+  if (path !== "/" && (type === "ImplementationSpecific" || protectsTextPrefix))
+    return { type: "textPrefix", value: path };
   return { type: "prefix", value: withoutTrailingSlash(path) };
 }

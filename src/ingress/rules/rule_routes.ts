@@ -117,19 +117,19 @@ function backendOf(
   if (resource?.kind === consoleBackend.kind && consoleHosts(owner.ingress).includes(host))
     return apiServerBackend(owner);
   const { namespace } = variables;
-  const shared = {
+  const commonFields = {
     weight: 1,
     ...connectionOf(main.settings.upstream, variables, isSecure),
     ...balancingOf(balancing, variables),
   };
   if (service === undefined) {
     owner.report("BackendUnknown", `a backend of kind ${resource?.kind} is not supported; use a Service`);
-    return { ...shared, key: `${namespace}/${resource?.name}`, endpoints: [] };
+    return { ...commonFields, key: `${namespace}/${resource?.name}`, endpoints: [] };
   }
   const port = service.port?.name || service.port?.number || 0;
   const key = `${namespace}/${service.name}:${port}`;
   const found = findServicePort(owner.objects, namespace, service.name, port);
-  if (!("problem" in found)) return { ...shared, key, ...found.target, ...traefikBackend(found, owner) };
+  if (!("problem" in found)) return { ...commonFields, key, ...found.target, ...traefikBackend(found, owner) };
   owner.report("BackendMissing", found.problem);
-  return { ...shared, key, endpoints: [] };
+  return { ...commonFields, key, endpoints: [] };
 }

@@ -215,7 +215,7 @@ export class Dataplane {
     this.#kernelForwards ??= await this.#probeKernel();
     const wantedListeners = new Map(state.listeners.map((listener) => [listener.key, listener]));
     const problems: string[] = [];
-    const attempt = (step: string, work: () => Promise<void>) =>
+    const runStep = (step: string, work: () => Promise<void>) =>
       work().catch((error: unknown) => {
         problems.push(`${step}: ${describeError(error)}`);
       });
@@ -223,7 +223,7 @@ export class Dataplane {
     // Update endpoints first, so that a removed endpoint gets no new connections even if a later step fails.
     const { removedKernelEndpoint, idle, takenOver, ...replaced } = await this.#replaceEndpoints(wantedListeners);
     let { lastPickMs } = replaced;
-    await attempt("HTTP", async () => {
+    await runStep("HTTP", async () => {
       // Without Ingresses and Gateways, `http` is usually present but empty.
       if ((state.http?.listeners ?? []).length === 0 && this.#http === undefined) return;
       this.#http ??= await this.#options.loadHttp(this.#budget);
@@ -232,18 +232,18 @@ export class Dataplane {
       await opened;
     });
     if (this.#preparedCidr !== state.serviceCidr)
-      await attempt("address and route", async () => {
+      await runStep("address and route", async () => {
         await this.#options.network.prepare(state.serviceCidr, this.#address);
         this.#preparedCidr = state.serviceCidr;
       });
     for (const [key, listener] of wantedListeners)
-      if (this.#listeners.get(key)?.listener !== listener) await attempt(`listener ${key}`, () => this.#open(listener));
-    await attempt("DNS", () => this.#serveDns(state));
-    await attempt("health checks", () => this.#health.serve(state.healthChecks ?? []));
+      if (this.#listeners.get(key)?.listener !== listener) await runStep(`listener ${key}`, () => this.#open(listener));
+    await runStep("DNS", () => this.#serveDns(state));
+    await runStep("health checks", () => this.#health.serve(state.healthChecks ?? []));
     // The kernel uses the removed endpoints until it is programmed successfully.
     this.#isKernelStale ||= removedKernelEndpoint;
     const wasKernelCurrent = !this.#isKernelStale;
-    await attempt("kernel rules", async () => {
+    await runStep("kernel rules", async () => {
       await this.#programKernel(state);
       this.#isKernelStale = false;
     });
@@ -263,12 +263,12 @@ export class Dataplane {
   }
 
   async #probeKernel(): Promise<boolean> {
-    const forwards = await this.#options.network.canForward();
-    if (!forwards)
+    const kernelForwards = await this.#options.network.canForward();
+    if (!kernelForwards)
       this.#options.log.warn(
         "in-kernel Service forwarding is not supported by this host's nft or kernel; using the userspace proxy, which does not preserve client source IPs. To fix this, install nftables 1.0 or later and use the distribution's kernel",
       );
-    return forwards;
+    return kernelForwards;
   }
 
   /**
@@ -286,11 +286,11 @@ export class Dataplane {
       const listener = wantedListeners.get(key);
       lastPicks.push(relay.setTargets(targetsOf(listener, listener?.endpoints ?? [])));
     }
-    for (const [key, live] of this.#listeners) {
+    for (const [key, liveListener] of this.#listeners) {
       const listener = wantedListeners.get(key);
-      if (listener === live.listener) continue;
+      if (listener === liveListener.listener) continue;
       const relays = listener === undefined ? [] : relaysOf(listener, this.#kernelForwards === true);
-      for (const [audience, socket] of live.relays) {
+      for (const [audience, socket] of liveListener.relays) {
         const wantedRelay = relays.find((relay) => relay.audience === audience);
         const fallbackEndpoints = listener?.inside ?? listener?.endpoints ?? [];
         lastPicks.push(socket.relay.setTargets(targetsOf(listener, wantedRelay?.endpoints ?? fallbackEndpoints)));
@@ -300,12 +300,12 @@ export class Dataplane {
           (socket.takesAllTraffic || !this.#takesAllTraffic(listener))
         )
           continue;
-        live.relays.delete(audience);
+        liveListener.relays.delete(audience);
         (listener === undefined ? idle : takenOver).push(socket);
       }
       removedKernelEndpoint ||=
-        live.elements.some(({ setName }) => setName.endsWith("endpoints") || setName === "other_ports") &&
-        hasRemovedEndpoint(live.listener, listener);
+        liveListener.elements.some(({ setName }) => setName.endsWith("endpoints") || setName === "other_ports") &&
+        hasRemovedEndpoint(liveListener.listener, listener);
       if (listener === undefined) this.#listeners.delete(key);
     }
     const lastPickMs = (await Promise.all(lastPicks)).reduce((a, b) => Math.max(a, b), Number.NEGATIVE_INFINITY);
@@ -369,13 +369,13 @@ export class Dataplane {
         [...new Set(otherClusterIps)].map((key) => ({ setName: "cluster_ips", key, value: "" })),
       );
     const hairpinKeys = (this.#kernelForwards ? ownEndpoints : []).map((address) => `${address} . ${address}`);
-    const forwards = this.#kernelForwards === true;
+    const kernelForwards = this.#kernelForwards === true;
     elementGroups.set(
       "own endpoints",
       hairpinKeys.map((key) => ({ setName: "loops", key, value: "" })),
     );
     return {
-      kernelForwards: forwards,
+      kernelForwards,
       serviceCidr,
       clusterCidr,
       privateAddress: this.#address,
@@ -403,24 +403,29 @@ export class Dataplane {
 
   /** Opens the listener's missing private sockets. */
   async #open(listener: Listener): Promise<void> {
-    const forwards = this.#kernelForwards === true;
-    const live: LiveListener = this.#listeners.get(listener.key) ?? {
+    const kernelForwards = this.#kernelForwards === true;
+    const liveListener: LiveListener = this.#listeners.get(listener.key) ?? {
       frontend: frontendKey(listener),
       listener,
       relays: new Map(),
       elements: [],
     };
-    this.#listeners.set(listener.key, live);
+    this.#listeners.set(listener.key, liveListener);
     try {
-      for (const relay of relaysOf(listener, forwards))
-        if (!live.relays.has(relay.audience)) live.relays.set(relay.audience, await this.#bind(listener, relay));
-      live.listener = listener;
+      for (const relay of relaysOf(listener, kernelForwards))
+        if (!liveListener.relays.has(relay.audience))
+          liveListener.relays.set(relay.audience, await this.#bind(listener, relay));
+      liveListener.listener = listener;
     } finally {
-      live.elements = elementsOf(listener, forwards, (audience) => live.relays.get(audience)?.relay.port);
+      liveListener.elements = elementsOf(
+        listener,
+        kernelForwards,
+        (audience) => liveListener.relays.get(audience)?.relay.port,
+      );
     }
   }
 
-  async #bind(listener: Listener, { audience: role, endpoints }: Relay): Promise<PrivateSocket> {
+  async #bind(listener: Listener, { audience, endpoints }: Relay): Promise<PrivateSocket> {
     const { udp, clock, ports } = this.#options;
     const address = this.#address;
     const targets = targetsOf(listener, endpoints);
@@ -430,10 +435,10 @@ export class Dataplane {
       listener.protocol === "TCP"
         ? tcp.open({ address, port, frontend: { address, ...listener.frontend } }, targets)
         : openUdpRelay({ sockets: udp, clock, address, port, budget: this.#flowBudget }, targets);
-    const frontend = frontendKey(listener) + role;
-    const preferred = ports.get(frontend);
+    const frontend = frontendKey(listener) + audience;
+    const previousPort = ports.get(frontend);
     // Reuse the frontend's previous port if it is free.
-    const relay = await (preferred === undefined ? open(0) : open(preferred).catch(() => open(0)));
+    const relay = await (previousPort === undefined ? open(0) : open(previousPort).catch(() => open(0)));
     ports.set(frontend, relay.port);
     return { key: listener.key, relay, takesAllTraffic };
   }
@@ -489,8 +494,8 @@ function frontendKey({ protocol, frontend, otherPorts }: Listener): string {
 
 /** Whether `old` has an endpoint that `now` lacks. */
 function hasRemovedEndpoint(old: Listener, now: Listener | undefined): boolean {
-  const present = new Set([...(now?.endpoints ?? []), ...(now?.inside ?? [])].map(endpointKey));
-  return [...old.endpoints, ...(old.inside ?? [])].some((endpoint) => !present.has(endpointKey(endpoint)));
+  const currentKeys = new Set([...(now?.endpoints ?? []), ...(now?.inside ?? [])].map(endpointKey));
+  return [...old.endpoints, ...(old.inside ?? [])].some((endpoint) => !currentKeys.has(endpointKey(endpoint)));
 }
 
 function targetsOf(listener: Listener | undefined, endpoints: RelayTargets["endpoints"]): RelayTargets {

@@ -56,8 +56,8 @@ export class ProxyDirectory {
     if (!existsSync(path)) return undefined;
     try {
       const saved: unknown = JSON.parse(readFileSync(path, "utf8"));
-      const { changesIn } = object(saved, "state");
-      if (typeof changesIn === "number") this.#changeLogNumber = changesIn;
+      const { changesIn: changeLogNumber } = object(saved, "state");
+      if (typeof changeLogNumber === "number") this.#changeLogNumber = changeLogNumber;
       const state = this.#readChanges().reduce(applyStateChange, checkState(saved));
       return state.http === undefined ? state : { ...state, http: this.#keyStore().restore(state.http) };
     } catch (error) {
@@ -98,11 +98,15 @@ export class ProxyDirectory {
     this.#changeLogNumber++;
     rmSync(this.#changeLogPath, { force: true });
     this.#changeLogBytes = 0;
-    const changesIn = this.#changeLogNumber;
+    const changeLogNumber = this.#changeLogNumber;
     const { http } = state;
     this.#replaceFile(
       "state.json",
-      JSON.stringify({ ...state, ...(http === undefined ? {} : { http: this.#keyStore().save(http) }), changesIn }),
+      JSON.stringify({
+        ...state,
+        ...(http === undefined ? {} : { http: this.#keyStore().save(http) }),
+        changesIn: changeLogNumber,
+      }),
     );
     rmSync(previousLogPath, { force: true });
   }
@@ -143,9 +147,9 @@ export class ProxyDirectory {
       } catch (error) {
         if (!isCode(error, "EEXIST")) throw error;
       }
-      const holder = this.lockHolderPid();
-      if (holder !== undefined && !this.isCopy())
-        throw new Error(`Cannot start a proxy for ${this.path}: one is already running as process ${holder}`);
+      const holderPid = this.lockHolderPid();
+      if (holderPid !== undefined && !this.isCopy())
+        throw new Error(`Cannot start a proxy for ${this.path}: one is already running as process ${holderPid}`);
       rmSync(path, { force: true });
     }
     throw new Error(`Cannot lock ${path}: other processes are trying to lock it at the same time`);
@@ -163,13 +167,13 @@ export class ProxyDirectory {
    * runs in the original.
    */
   isCopy(): boolean {
-    const holder = this.lockHolderPid();
-    if (holder === undefined) return false;
+    const holderPid = this.lockHolderPid();
+    if (holderPid === undefined) return false;
     const [, , directoryId] = this.#readPidFile();
     if (directoryId !== undefined) return directoryId !== directoryIdOf(this.path);
     // Earlier versions did not write the directory ID.
-    const other = proxyDirectoryOf(holder);
-    return other !== undefined && directoryIdOf(other) !== directoryIdOf(this.path);
+    const holderDirectory = proxyDirectoryOf(holderPid);
+    return holderDirectory !== undefined && directoryIdOf(holderDirectory) !== directoryIdOf(this.path);
   }
 
   /**
@@ -190,8 +194,10 @@ export class ProxyDirectory {
   /** Returns the PID of the running process that has locked the directory, if any. */
   lockHolderPid(): number | undefined {
     try {
-      const [pid, started] = this.#readPidFile();
-      return pid !== undefined && started !== undefined && startTime(Number(pid)) === started ? Number(pid) : undefined;
+      const [pid, recordedStartTime] = this.#readPidFile();
+      return pid !== undefined && recordedStartTime !== undefined && startTime(Number(pid)) === recordedStartTime
+        ? Number(pid)
+        : undefined;
     } catch {
       return undefined;
     }
@@ -234,8 +240,8 @@ function startTime(pid: number): string {
  * Returns "" if the directory does not exist.
  */
 function directoryIdOf(path: string): string {
-  const found = statSync(path, { bigint: true, throwIfNoEntry: false });
-  return found === undefined ? "" : `${found.dev}:${found.ino}`;
+  const stats = statSync(path, { bigint: true, throwIfNoEntry: false });
+  return stats === undefined ? "" : `${stats.dev}:${stats.ino}`;
 }
 
 /** The --directory argument of a proxy process, or undefined if the process is not a proxy. */

@@ -24,13 +24,13 @@ export class HealthChecks {
   }
 
   async serve(checks: readonly HealthCheck[]): Promise<void> {
-    const wanted = new Map(checks.map((check) => [check.port, check]));
+    const checksByPort = new Map(checks.map((check) => [check.port, check]));
     for (const [port, { listener }] of this.#servers) {
-      if (wanted.has(port)) continue;
+      if (checksByPort.has(port)) continue;
       listener.stop();
       this.#servers.delete(port);
     }
-    for (const [port, check] of wanted) {
+    for (const [port, check] of checksByPort) {
       const server = this.#servers.get(port);
       if (server !== undefined) server.check = check;
       else {

@@ -68,20 +68,20 @@ export async function runProxyProcess(options: ProxyProcessOptions): Promise<voi
   const tcp = isBun ? (await import("./relay/tcp_bun.ts")).bunTcp : (await import("./relay/tcp_node.ts")).nodeTcp;
   const udp = isBun ? bunUdp : nodeUdp;
   const forwarder = new Forwarder({ exchange: upstreamExchange(udp, tcp), clock, random: options.random });
-  const done = Promise.withResolvers<void>();
+  const exitRequested = Promise.withResolvers<void>();
   const { entry } = options;
   let thread: ThreadRelays | undefined;
   let threadFailure: Error | undefined;
   const startThread = async (budget: SharedBudget, entryPath: string) => {
-    const failed = (error: Error) => {
+    const onThreadFailure = (error: Error) => {
       threadFailure = error;
-      done.resolve();
+      exitRequested.resolve();
     };
     thread = await (await import("./relay/thread/thread_relays.ts")).ThreadRelays.start({
       entry: entryPath,
       clock,
       budget,
-      onFailure: failed,
+      onFailure: onThreadFailure,
     });
     return thread;
   };
@@ -116,7 +116,7 @@ export async function runProxyProcess(options: ProxyProcessOptions): Promise<voi
     startThread: isBun && entry !== undefined ? (budget) => startThread(budget, entry) : undefined,
     clock,
     log,
-    ...limits(),
+    ...connectionLimits(),
     ...(options.privateAddress === undefined ? {} : { privateAddress: options.privateAddress }),
     ...(options.restoreIntervalMs === undefined ? {} : { restoreIntervalMs: options.restoreIntervalMs }),
   });
@@ -133,7 +133,7 @@ export async function runProxyProcess(options: ProxyProcessOptions): Promise<voi
     const deadlineMs = clock.monotonicMs() + drainMs;
     while (dataplane.status.connections > 0 && clock.monotonicMs() < deadlineMs) await sleep(clock, 50, options.signal);
     await dataplane.abort();
-    done.resolve();
+    exitRequested.resolve();
   };
 
   /**
@@ -208,9 +208,9 @@ export async function runProxyProcess(options: ProxyProcessOptions): Promise<voi
   const control = await serveControl({ path: directory.socketPath, hello, log, handle });
   log.info("proxy started", { ...hello, directory: options.directory, listeners: dataplane.status.listeners });
 
-  options.signal?.addEventListener("abort", () => done.resolve(), { once: true });
-  if (options.signal?.aborted) done.resolve();
-  await done.promise;
+  options.signal?.addEventListener("abort", () => exitRequested.resolve(), { once: true });
+  if (options.signal?.aborted) exitRequested.resolve();
+  await exitRequested.promise;
   if (!hasHandedOver) {
     control.close();
     directory.unlock(process.pid);
@@ -226,13 +226,13 @@ export async function runProxyProcess(options: ProxyProcessOptions): Promise<voi
  * Derives the connection and UDP flow limits from the file descriptor limit. A connection uses two descriptors and a
  * flow uses one. The remaining descriptors are reserved for listeners, files and child processes.
  */
-function limits(): { maxConnections: number; maxFlows: number } {
+function connectionLimits(): { maxConnections: number; maxFlows: number } {
   let descriptors = 1024;
   try {
     descriptors = Number(/^Max open files\s+(\d+)/m.exec(readFileSync("/proc/self/limits", "utf8"))?.[1] ?? 1024);
   } catch {
     // Not Linux: keep the usual POSIX default.
   }
-  const free = Math.max(descriptors - 256, 256);
-  return { maxConnections: Math.floor(free * 0.35), maxFlows: Math.floor(free * 0.15) };
+  const availableDescriptors = Math.max(descriptors - 256, 256);
+  return { maxConnections: Math.floor(availableDescriptors * 0.35), maxFlows: Math.floor(availableDescriptors * 0.15) };
 }

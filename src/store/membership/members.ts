@@ -45,15 +45,15 @@ export class Members {
   }
 
   conf(): ConfState {
-    const withRole = (...wantedRoles: readonly Member["role"][]) =>
+    const idsWithRole = (...wantedRoles: readonly Member["role"][]) =>
       this.list()
         .filter(({ role }) => wantedRoles.includes(role))
         .map(({ id }) => id);
     return {
       ...noConf,
-      voters: withRole("voter", "witness"),
-      learners: withRole("learner"),
-      witnesses: withRole("witness"),
+      voters: idsWithRole("voter", "witness"),
+      learners: idsWithRole("learner"),
+      witnesses: idsWithRole("witness"),
     };
   }
 

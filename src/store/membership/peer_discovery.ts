@@ -193,14 +193,14 @@ export class PeerDiscovery {
   #retainRemoved(): void {
     const { clock, isStopped, state } = this.#options;
     const { members } = state();
-    const leaving = this.#previousMembers.filter(
+    const removedMembers = this.#previousMembers.filter(
       ({ id, role }) => role !== "witness" && !members.some((current) => current.id === id),
     );
     this.#previousMembers = members;
-    if (leaving.length === 0) return;
-    this.#recentlyRemoved = [...this.#recentlyRemoved, ...leaving];
+    if (removedMembers.length === 0) return;
+    this.#recentlyRemoved = [...this.#recentlyRemoved, ...removedMembers];
     clock.schedule(removalGraceMs, () => {
-      this.#recentlyRemoved = this.#recentlyRemoved.filter((member) => !leaving.includes(member));
+      this.#recentlyRemoved = this.#recentlyRemoved.filter((member) => !removedMembers.includes(member));
       if (!isStopped()) this.#peers?.setMembers(this.#knownMembers());
     });
   }
@@ -212,13 +212,13 @@ export class PeerDiscovery {
   notifyWitness(): void {
     if (!this.#isCaughtUp || this.#peers === undefined) return;
     const { members, index } = this.#options.state();
-    const previous = this.#witness;
-    this.#witness = members.find(({ role }) => role === "witness") ?? previous;
+    const previousWitness = this.#witness;
+    this.#witness = members.find(({ role }) => role === "witness") ?? previousWitness;
     if (this.#witness === undefined) return;
     this.#peers.sendFrame(this.#witness.id, { kind: "members", index, members });
     if (members.some(({ role }) => role === "witness")) return;
     this.#options.clock.schedule(removalGraceMs, () => {
-      if (this.#witness === previous) this.#witness = undefined;
+      if (this.#witness === previousWitness) this.#witness = undefined;
       if (!this.#options.isStopped()) this.#peers?.setMembers(this.#knownMembers());
     });
   }

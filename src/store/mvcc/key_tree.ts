@@ -35,7 +35,7 @@ function lowerBound(names: readonly string[], name: string): number {
 }
 
 /** The index of the child that may contain `name`. */
-function slotOf(names: readonly string[], name: string): number {
+function childIndexOf(names: readonly string[], name: string): number {
   let low = 1;
   let high = names.length;
   while (low < high) {
@@ -118,7 +118,7 @@ export class KeyTree<V> {
 
   get(name: string): V | undefined {
     let node = this.#root;
-    while (node.children !== undefined) node = assertDefined(node.children[slotOf(node.names, name)]);
+    while (node.children !== undefined) node = assertDefined(node.children[childIndexOf(node.names, name)]);
     const at = lowerBound(node.names, name);
     return node.names[at] === name ? node.values[at] : undefined;
   }
@@ -128,7 +128,7 @@ export class KeyTree<V> {
     let node = this.#root;
     let depth = 0;
     while (node.children !== undefined) {
-      const slot = slotOf(node.names, name);
+      const slot = childIndexOf(node.names, name);
       this.#path[depth] = node;
       this.#slots[depth] = slot;
       depth++;
@@ -144,9 +144,9 @@ export class KeyTree<V> {
   /** Sets the value of `name`, which must be the name last passed to `locate`. */
   setLocated(name: string, value: V): void {
     const leaf = assertDefined(this.#leaf);
-    const before = this.#found ? leaf.values[this.#leafIndex] : undefined;
-    const change = (this.#isLive(value) ? 1 : 0) - (before !== undefined && this.#isLive(before) ? 1 : 0);
-    if (change !== 0) this.#adjustLiveCounts(leaf, change);
+    const oldValue = this.#found ? leaf.values[this.#leafIndex] : undefined;
+    const liveCountDelta = (this.#isLive(value) ? 1 : 0) - (oldValue !== undefined && this.#isLive(oldValue) ? 1 : 0);
+    if (liveCountDelta !== 0) this.#adjustLiveCounts(leaf, liveCountDelta);
     if (this.#found) {
       leaf.values[this.#leafIndex] = value;
       return;
@@ -170,9 +170,9 @@ export class KeyTree<V> {
     this.#shrink(leaf);
   }
 
-  #adjustLiveCounts(leaf: Leaf<V>, change: number): void {
-    leaf.liveCount += change;
-    for (let depth = 0; depth < this.#depth; depth++) assertDefined(this.#path[depth]).liveCount += change;
+  #adjustLiveCounts(leaf: Leaf<V>, liveCountDelta: number): void {
+    leaf.liveCount += liveCountDelta;
+    for (let depth = 0; depth < this.#depth; depth++) assertDefined(this.#path[depth]).liveCount += liveCountDelta;
   }
 
   /**
@@ -224,10 +224,10 @@ export class KeyTree<V> {
       const right = branch.children[slot + 1];
       if (node.names.length === 0) this.#dropChild(branch, slot);
       else if (left !== undefined && left.names.length + node.names.length <= targetFill) {
-        join(left, node, branch.names[slot] ?? "");
+        mergeNodes(left, node, branch.names[slot] ?? "");
         this.#dropChild(branch, slot);
       } else if (right !== undefined && right.names.length + node.names.length <= targetFill) {
-        join(node, right, branch.names[slot + 1] ?? "");
+        mergeNodes(node, right, branch.names[slot + 1] ?? "");
         this.#dropChild(branch, slot + 1);
       } else return;
       node = branch;
@@ -255,7 +255,7 @@ export class KeyTree<V> {
     let node = this.#root;
     let liveCount = 0;
     while (node.children !== undefined) {
-      const slot = slotOf(node.names, name);
+      const slot = childIndexOf(node.names, name);
       for (let at = 0; at < slot; at++) liveCount += assertDefined(node.children[at]).liveCount;
       node = assertDefined(node.children[slot]);
     }
@@ -272,7 +272,7 @@ function sumLive(nodes: readonly { readonly liveCount: number }[]): number {
 }
 
 /** Appends the contents of `right` to `left`. `bound` is the lower bound of `right`. */
-function join<V>(left: Node<V>, right: Node<V>, bound: string): void {
+function mergeNodes<V>(left: Node<V>, right: Node<V>, bound: string): void {
   if (left.children === undefined && right.children === undefined) {
     left.names.push(...right.names);
     left.values.push(...right.values);
@@ -290,7 +290,7 @@ function scanNode<V>(
   visit: (value: V, name: string) => boolean | undefined,
 ): boolean {
   if (node.children !== undefined) {
-    for (let slot = slotOf(node.names, low); slot < node.children.length; slot++) {
+    for (let slot = childIndexOf(node.names, low); slot < node.children.length; slot++) {
       if (slot > 0 && (node.names[slot] ?? "") >= high) return false;
       if (!scanNode(assertDefined(node.children[slot]), low, high, visit)) return false;
     }

@@ -188,7 +188,7 @@ export class Leases implements LeaseLookup {
     this.#wakesAtMs = Number.POSITIVE_INFINITY;
     const now = this.#clock.monotonicMs();
     this.#lastCheckMs = now;
-    const checkpointed: Lease[] = [];
+    const checkpointedLeases: Lease[] = [];
     const checkpoints: { id: bigint; remainingSeconds: number }[] = [];
     let revocations = 0;
     while (revocations < maxRevocationsPerCheck && checkpoints.length < maxCheckpointsPerCheck) {
@@ -204,13 +204,13 @@ export class Leases implements LeaseLookup {
         this.#expire(lease);
       } else if (lease.checkpointAtMs <= now) {
         checkpoints.push({ id: lease.id, remainingSeconds: Math.max(1, Math.ceil((lease.expiresAtMs - now) / 1000)) });
-        checkpointed.push(lease);
+        checkpointedLeases.push(lease);
         this.#scheduleCheckpoint(lease, now);
       } else this.#scheduleCheck(lease, Math.min(lease.expiresAtMs, lease.checkpointAtMs));
     }
     if (checkpoints.length > 0) {
-      const checkpointing = this.#proposals.checkpoint(checkpoints).catch(() => undefined);
-      for (const lease of checkpointed) lease.checkpointProposal = checkpointing;
+      const checkpointProposal = this.#proposals.checkpoint(checkpoints).catch(() => undefined);
+      for (const lease of checkpointedLeases) lease.checkpointProposal = checkpointProposal;
     }
     this.#armTimer();
   }

@@ -153,8 +153,8 @@ export class Mvcc {
   range(request: RangeRequest): RangeResponse {
     const requestedRevision = request.revision ?? 0;
     if (requestedRevision > 0) this.checkRevision(requestedRevision);
-    const current = this.pendingRevision;
-    const readRevision = requestedRevision > 0 ? requestedRevision : current;
+    const currentRevision = this.pendingRevision;
+    const readRevision = requestedRevision > 0 ? requestedRevision : currentRevision;
     const limit = request.limit ?? 0;
     const hasFilters =
       (request.minModRevision ?? 0) > 0 ||
@@ -163,26 +163,26 @@ export class Mvcc {
       (request.maxCreateRevision ?? 0) > 0;
     const isKeyOrder = request.sort === undefined || (request.sort.by === "key" && request.sort.order === "ascend");
     const span = spanOf(request);
-    const readsLatest = readRevision >= current;
+    const readsLatest = readRevision >= currentRevision;
     if (request.countOnly)
-      return { revision: current, kvs: [], count: this.#count(span, readRevision, readsLatest), more: false };
+      return { revision: currentRevision, kvs: [], count: this.#count(span, readRevision, readsLatest), more: false };
     // The scan can stop at the limit only if the result is unfiltered and in key order.
     const maxResults = limit > 0 && isKeyOrder && !hasFilters ? limit : Number.POSITIVE_INFINITY;
-    let found: Version[] = [];
+    let versions: Version[] = [];
     let isComplete = true;
     this.walk(span, (head) => {
       const version = readsLatest ? (head.deleted ? undefined : head) : versionAt(head, readRevision);
       if (version === undefined) return true;
-      isComplete = found.length < maxResults;
-      if (isComplete) found.push(version);
+      isComplete = versions.length < maxResults;
+      if (isComplete) versions.push(version);
       return isComplete;
     });
-    const count = isComplete ? found.length : this.#count(span, readRevision, readsLatest);
-    if (hasFilters) found = found.filter((version) => matchesRevisionFilters(request, version));
-    if (request.sort !== undefined && !isKeyOrder) found.sort(comparatorFor(request.sort));
-    const more = !isComplete || (limit > 0 && found.length > limit);
-    if (limit > 0 && found.length > limit) found.length = limit;
-    return { revision: current, kvs: request.keysOnly ? found.map(withoutValue) : found, count, more };
+    const count = isComplete ? versions.length : this.#count(span, readRevision, readsLatest);
+    if (hasFilters) versions = versions.filter((version) => matchesRevisionFilters(request, version));
+    if (request.sort !== undefined && !isKeyOrder) versions.sort(comparatorFor(request.sort));
+    const more = !isComplete || (limit > 0 && versions.length > limit);
+    if (limit > 0 && versions.length > limit) versions.length = limit;
+    return { revision: currentRevision, kvs: request.keysOnly ? versions.map(withoutValue) : versions, count, more };
   }
 
   /** Counts the keys in a span. The tree has counts for the current revision, but older revisions need a scan. */
@@ -335,10 +335,11 @@ export class Mvcc {
    * versions are kept, because a watch may start at that revision.
    */
   #unlinkOlderVersions(version: Version, compactRevision: number): void {
-    let kept = version;
-    while (kept.modRevision === compactRevision && kept.previous?.modRevision === compactRevision) kept = kept.previous;
-    for (let old = kept.previous; old !== undefined; old = old.previous) this.bytesInUse -= sizeOf(old);
-    kept.previous = undefined;
+    let oldestRetained = version;
+    while (oldestRetained.modRevision === compactRevision && oldestRetained.previous?.modRevision === compactRevision)
+      oldestRetained = oldestRetained.previous;
+    for (let old = oldestRetained.previous; old !== undefined; old = old.previous) this.bytesInUse -= sizeOf(old);
+    oldestRetained.previous = undefined;
   }
 
   /** Returns a point-in-time view for a snapshot or a hash. */

@@ -77,7 +77,7 @@ export class WatchHub {
 
   #catchUp(): void {
     const mvcc = this.#mvcc();
-    const lagging = new WatcherIndex();
+    const laggingWatchers = new WatcherIndex();
     let from = Number.POSITIVE_INFINITY;
     for (const watcher of [...this.#unsynced]) {
       if (watcher.nextRevision < mvcc.compactRevision) {
@@ -92,15 +92,15 @@ export class WatchHub {
         );
       } else if (watcher.nextRevision > mvcc.revision) this.#markSynced(watcher);
       else {
-        lagging.add(watcher);
+        laggingWatchers.add(watcher);
         from = Math.min(from, watcher.nextRevision);
       }
     }
-    if (lagging.size === 0) return;
-    const next = this.#sendHistory(mvcc, lagging, from);
-    for (const watcher of lagging.watchers()) {
+    if (laggingWatchers.size === 0) return;
+    const nextRevision = this.#sendHistory(mvcc, laggingWatchers, from);
+    for (const watcher of laggingWatchers.watchers()) {
       if (watcher.cancelled) continue;
-      watcher.nextRevision = Math.max(watcher.nextRevision, next);
+      watcher.nextRevision = Math.max(watcher.nextRevision, nextRevision);
       if (watcher.nextRevision > mvcc.revision) this.#markSynced(watcher);
     }
     if (this.#unsynced.size === 0) return;
@@ -118,21 +118,21 @@ export class WatchHub {
   }
 
   /** Delivers one tick's worth of history starting at `from`. Returns the first revision that was not delivered. */
-  #sendHistory(mvcc: Mvcc, lagging: WatcherIndex, from: number): number {
-    let work = 0;
+  #sendHistory(mvcc: Mvcc, laggingWatchers: WatcherIndex, from: number): number {
+    let workCount = 0;
     let batch: Version[] = [];
     const flush = () => {
       const [first] = batch;
-      if (first !== undefined) work += publishTo(lagging, first.modRevision, batch, mvcc.compactRevision);
+      if (first !== undefined) workCount += publishTo(laggingWatchers, first.modRevision, batch, mvcc.compactRevision);
       batch = [];
     };
-    const next = mvcc.changesFrom(from, (version) => {
+    const nextRevision = mvcc.changesFrom(from, (version) => {
       if (batch[0] !== undefined && batch[0].modRevision !== version.modRevision) flush();
       batch.push(version);
-      return ++work < maxWorkPerTick;
+      return ++workCount < maxWorkPerTick;
     });
     flush();
-    return next;
+    return nextRevision;
   }
 
   /** Delivers the changes of a committed transaction. */
@@ -170,10 +170,10 @@ function publishTo(
 ): number {
   const [first] = changes;
   if (first === undefined) return 0;
-  let calls = 0;
+  let callCount = 0;
   if (changes.length === 1) {
-    for (const group of index.matching(first.name)) calls += deliver(group, revision, changes, compactRevision);
-    return calls;
+    for (const group of index.matching(first.name)) callCount += deliver(group, revision, changes, compactRevision);
+    return callCount;
   }
   const matching = new Map<WatcherGroup, Version[]>();
   for (const version of changes) {
@@ -183,8 +183,8 @@ function publishTo(
       else versions.push(version);
     }
   }
-  for (const [group, versions] of matching) calls += deliver(group, revision, versions, compactRevision);
-  return calls;
+  for (const [group, versions] of matching) callCount += deliver(group, revision, versions, compactRevision);
+  return callCount;
 }
 
 /**
@@ -194,7 +194,7 @@ function publishTo(
 function deliver(group: WatcherGroup, revision: number, versions: readonly Version[], compactRevision: number): number {
   let eventsWithoutPrevious: readonly WatchEvent[] | undefined;
   let eventsWithPrevious: readonly WatchEvent[] | undefined;
-  let calls = 0;
+  let callCount = 0;
   for (const watcher of group.watchers) {
     if (watcher.cancelled || revision < watcher.nextRevision) continue;
     watcher.nextRevision = revision + 1;
@@ -211,9 +211,9 @@ function deliver(group: WatcherGroup, revision: number, versions: readonly Versi
       events = events.filter(({ type }) => !(type === "put" ? filter.noPut : filter.noDelete));
     if (events.length === 0) continue;
     watcher.listener.events(revision, events);
-    calls++;
+    callCount++;
   }
-  return calls;
+  return callCount;
 }
 
 /**
@@ -222,8 +222,10 @@ function deliver(group: WatcherGroup, revision: number, versions: readonly Versi
  */
 function eventOf(version: Version, compactRevision: number): WatchEvent {
   const type = version.deleted ? "delete" : "put";
-  let before = version.modRevision > compactRevision ? version.previous : undefined;
+  let previousVersion = version.modRevision > compactRevision ? version.previous : undefined;
   // If the key changed twice in this revision, use the version from before the revision.
-  while (before?.modRevision === version.modRevision) before = before.previous;
-  return before === undefined || before.deleted ? { type, kv: version } : { type, kv: version, previous: before };
+  while (previousVersion?.modRevision === version.modRevision) previousVersion = previousVersion.previous;
+  return previousVersion === undefined || previousVersion.deleted
+    ? { type, kv: version }
+    : { type, kv: version, previous: previousVersion };
 }

@@ -78,18 +78,18 @@ export async function forceNewCluster(options: RecoveryOptions, self: FoundingMe
  * with the lease.
  */
 export function headsAt({ state, versions }: LoadedSnapshot, revision: number): Version[] {
-  const oldest = Math.max(1, state.compactRevision);
-  if (revision > state.revision || revision < oldest)
+  const oldestRevision = Math.max(1, state.compactRevision);
+  if (revision > state.revision || revision < oldestRevision)
     throw new StoreError(
-      revision < oldest ? "Compacted" : "FutureRevision",
-      `Revision ${revision} is not available: the store holds revisions ${oldest} to ${state.revision}`,
+      revision < oldestRevision ? "Compacted" : "FutureRevision",
+      `Revision ${revision} is not available: the store holds revisions ${oldestRevision} to ${state.revision}`,
     );
-  const leases = new Set(state.leases.map(({ id }) => id));
+  const leaseIds = new Set(state.leases.map(({ id }) => id));
   const heads: Version[] = [];
   for (const [at, version] of versions.entries()) {
     if (versions[at + 1]?.name === version.name) continue;
     const oldVersion = versionAt(version, revision);
-    if (oldVersion !== undefined && (oldVersion.lease === 0n || leases.has(oldVersion.lease))) heads.push(oldVersion);
+    if (oldVersion !== undefined && (oldVersion.lease === 0n || leaseIds.has(oldVersion.lease))) heads.push(oldVersion);
   }
   return heads;
 }

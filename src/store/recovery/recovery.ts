@@ -63,33 +63,35 @@ const parentOf = (directory: string) => directory.slice(0, Math.max(1, directory
  * Verifies a store's files without changing them. Returns one message per problem, with the file, offset and next step.
  */
 export async function findDamage(disk: Disk, directory: string): Promise<string[]> {
-  const damage: string[] = [];
+  const problems: string[] = [];
   const readOrRecordDamage = async <T>(read: () => Promise<T>): Promise<T | undefined> => {
     try {
       return await read();
     } catch (error) {
       if (!(error instanceof StoreError && error.code === "Corrupt")) throw error;
-      damage.push(error.message);
+      problems.push(error.message);
       return undefined;
     }
   };
-  const newest = await readOrRecordDamage(() => readSnapshotFile(disk, snapshotPath(directory), { versions: "check" }));
+  const newestSnapshot = await readOrRecordDamage(() =>
+    readSnapshotFile(disk, snapshotPath(directory), { versions: "check" }),
+  );
   const readPrevious = () => readSnapshotFile(disk, previousSnapshotPath(directory), { versions: "check" });
-  const snapshot = newest ?? (await readOrRecordDamage(readPrevious));
+  const snapshot = newestSnapshot ?? (await readOrRecordDamage(readPrevious));
   const path = walDirectory(directory);
   const logExists = await hasLog(disk, directory);
-  if (logExists && snapshot === undefined && damage.length === 0)
-    damage.push(`${directory} has a log but no snapshot: files are missing`);
+  if (logExists && snapshot === undefined && problems.length === 0)
+    problems.push(`${directory} has a log but no snapshot: files are missing`);
   if (!logExists && snapshot !== undefined && snapshot.state.index > bootstrapIndex)
-    damage.push(`${directory} has a snapshot but no log: files are missing`);
+    problems.push(`${directory} has a snapshot but no log: files are missing`);
   const walContents = logExists ? await readOrRecordDamage(() => readSegments(disk, path)) : undefined;
   if (walContents !== undefined && snapshot !== undefined)
     await readOrRecordDamage(async () => replayBatches(walContents.segments, snapshot.state, path));
-  return damage;
+  return problems;
 }
 
 /** Durably renames a store's directory to DIRECTORY.damaged-N, and returns that path. */
-async function setAside(disk: Disk, directory: string): Promise<string> {
+async function renameAsDamaged(disk: Disk, directory: string): Promise<string> {
   let number = 1;
   while (await disk.exists(`${directory}.damaged-${number}`)) number++;
   const damagedPath = `${directory}.damaged-${number}`;
@@ -123,13 +125,13 @@ export async function recoverFromSnapshot(options: RecoveryOptions): Promise<Rec
   const compactRevision = lost === undefined ? frozen.state.compactRevision : revision;
   const { index, term } = frozen.state;
   const termAndVote = salvage.hardState.term >= term ? salvage.hardState : { term, vote: 0n };
-  const damaged = await replaceStore(disk, directory, (target) =>
+  const damagedDirectory = await replaceStore(disk, directory, (target) =>
     fillStore(options, target, { ...frozen.state, revision, compactRevision }, frozen.heads(), termAndVote),
   );
   frozen.release();
-  const recovery = { damaged, lastIndex: index, revision, lost };
+  const recovery = { damaged: damagedDirectory, lastIndex: index, revision, lost };
   log.warn("rebuilt the store from its intact data", {
-    damaged,
+    damaged: damagedDirectory,
     lastIndex: index,
     lost: lost === undefined ? "nothing" : `entries ${lost.from} to ${lost.through ?? "an unknown end"}`,
   });
@@ -199,7 +201,7 @@ export async function replaceStore(
   await fill(target);
   await disk.syncDirectory(target);
   await disk.syncDirectory(parentOf(directory));
-  const oldStorePath = await setAside(disk, directory);
+  const oldStorePath = await renameAsDamaged(disk, directory);
   await completeRecovery(disk, directory);
   return oldStorePath;
 }
@@ -246,7 +248,7 @@ async function readIntactLog(disk: Disk, path: string, snapshot: LoadedSnapshot)
 }
 
 async function newestIntactSnapshot(disk: Disk, directory: string): Promise<LoadedSnapshot> {
-  let damage: unknown;
+  let firstError: unknown;
   for (const read of [
     () => readSnapshotFile(disk, snapshotPath(directory)),
     () => readSnapshotFile(disk, previousSnapshotPath(directory)),
@@ -256,11 +258,11 @@ async function newestIntactSnapshot(disk: Disk, directory: string): Promise<Load
       if (snapshot !== undefined) return snapshot;
     } catch (error) {
       if (!(error instanceof StoreError && error.code === "Corrupt")) throw error;
-      damage ??= error;
+      firstError ??= error;
     }
   }
   throw new StoreError("Corrupt", `No snapshot in ${directory} is intact: restore the data directory from a backup`, {
-    cause: damage,
+    cause: firstError,
   });
 }
 

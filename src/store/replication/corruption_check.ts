@@ -25,12 +25,12 @@ export function inconsistentMembers(hashes: ReadonlyMap<bigint, number>, memberC
 
 /** The alarm changes to propose after a check. An alarm is cleared once its member reports a matching hash. */
 export function corruptAlarmChanges(
-  active: readonly Alarm[],
+  activeAlarms: readonly Alarm[],
   hashes: ReadonlyMap<bigint, number>,
   memberCount: number,
 ): AlarmChange[] {
   const inconsistentIds = inconsistentMembers(hashes, memberCount);
-  const alarmedIds = active.filter(({ alarm }) => alarm === "CORRUPT").map(({ member }) => member);
+  const alarmedIds = activeAlarms.filter(({ alarm }) => alarm === "CORRUPT").map(({ member }) => member);
   const isConsistent = (member: bigint) =>
     !inconsistentIds.includes(anyMember) && (member === anyMember ? hashes.size === memberCount : hashes.has(member));
   const change = (member: bigint, isRaised: boolean): AlarmChange => ({
@@ -90,16 +90,16 @@ export class CorruptionCheck {
   }
 
   /** Starts a check if one is due. The leader may call this at any rate. */
-  startIfDue(view: () => CorruptionCheckView): void {
+  startIfDue(getView: () => CorruptionCheckView): void {
     const { clock, intervalMs, log } = this.#options;
     const now = clock.monotonicMs();
     this.#nextCheckAtMs ??= now + intervalMs;
     if (this.#inProgress || now < this.#nextCheckAtMs) return;
-    const { members, point, alarms } = view();
+    const { members, point, alarms } = getView();
     if (members.length < 2) return;
     if (point.revision === this.#comparedRevision && alarms.every(({ alarm }) => alarm !== "CORRUPT")) return;
     this.#inProgress = true;
-    this.#compare(view)
+    this.#compare(getView)
       .catch((error: unknown) => log.debug("cannot compare the members' data", { error: describeError(error) }))
       .finally(() => {
         this.#inProgress = false;
@@ -109,10 +109,10 @@ export class CorruptionCheck {
       });
   }
 
-  async #compare(view: () => CorruptionCheckView): Promise<void> {
+  async #compare(getView: () => CorruptionCheckView): Promise<void> {
     const { hash, requestHash, propose, log } = this.#options;
-    const { memberId, point } = view();
-    const dataMemberIds = () => view().members.flatMap(({ id, role }) => (role === "witness" ? [] : [id]));
+    const { memberId, point } = getView();
+    const dataMemberIds = () => getView().members.flatMap(({ id, role }) => (role === "witness" ? [] : [id]));
     const hashes = new Map<bigint, number>();
     // Query in parallel, so that each member hashes its state before it compacts further.
     await Promise.all(
@@ -128,9 +128,9 @@ export class CorruptionCheck {
     this.#comparedRevision = point.revision;
     const currentIds = dataMemberIds();
     for (const id of hashes.keys()) if (!currentIds.includes(id)) hashes.delete(id);
-    for (const change of corruptAlarmChanges(view().alarms, hashes, currentIds.length)) {
-      const wrong = change.member === anyMember ? "unknown" : idText(change.member);
-      const details = { revision: point.revision, wrong, hashes: hashText(hashes) };
+    for (const change of corruptAlarmChanges(getView().alarms, hashes, currentIds.length)) {
+      const faultyMember = change.member === anyMember ? "unknown" : idText(change.member);
+      const details = { revision: point.revision, wrong: faultyMember, hashes: hashText(hashes) };
       if (change.raised) log.error("the members' data is inconsistent; all writes are rejected", details);
       else log.warn("the members' data is consistent again", details);
       await propose(change);

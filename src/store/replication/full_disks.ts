@@ -55,7 +55,7 @@ export class FullDisks {
 
   /** Returns the voters whose full disks prevent a quorum. Returns an empty list if writes can still commit. */
   votersBlockingQuorum({ voters }: ConfState): readonly MemberId[] {
-    const behind = voters.filter((id) => this.#statuses.get(id)?.state === "behind");
-    return voters.length - behind.length > voters.length / 2 ? [] : behind;
+    const blockedVoters = voters.filter((id) => this.#statuses.get(id)?.state === "behind");
+    return voters.length - blockedVoters.length > voters.length / 2 ? [] : blockedVoters;
   }
 }

@@ -27,11 +27,11 @@ export function lostQuorumText(
   const unreachable = votingMembers.flatMap(({ id, name, role }) => {
     const connection = connections.find((other) => other.id === id);
     if (id === self || connection?.connected === true) return [];
-    const { missing } = connection ?? {};
+    const { missing: disconnection } = connection ?? {};
     const notes = role === "witness" ? ["witness"] : [];
-    if (missing !== undefined) {
-      const span = roundedDuration(missing.forMs);
-      notes.push(missing.wasThere ? span : `since this server started ${span} ago`);
+    if (disconnection !== undefined) {
+      const durationText = roundedDuration(disconnection.forMs);
+      notes.push(disconnection.wasThere ? durationText : `since this server started ${durationText} ago`);
     }
     return [`${name || id.toString(16)}${notes.length === 0 ? "" : ` (${notes.join(", ")})`}`];
   });

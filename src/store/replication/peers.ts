@@ -164,8 +164,8 @@ export class Peers {
   connections(): MemberConnection[] {
     const status = this.#network.status();
     const connections = [...this.#keysById].map(([id, key]) => {
-      const found = status.find(({ publicKey }) => publicKey === key);
-      const { connected = false, address, roundTripMs, hasOurKey, clone } = found ?? {};
+      const peerStatus = status.find(({ publicKey }) => publicKey === key);
+      const { connected = false, address, roundTripMs, hasOurKey, clone } = peerStatus ?? {};
       const disconnection = connected ? undefined : this.#disconnectedPeers.get(key);
       const missing = disconnection && {
         forMs: this.#clock.monotonicMs() - disconnection.sinceMs,
@@ -184,11 +184,11 @@ export class Peers {
    */
   get isRejectedByPeers(): boolean {
     const members = this.#network.status().filter(({ publicKey }) => this.#idsByKey.has(publicKey));
-    const rejecting = members.filter(
+    const rejectingVoters = members.filter(
       ({ publicKey, refuses, hasOurKey }) => (refuses || hasOurKey) && this.#voterKeys.has(publicKey),
     );
     return (
-      rejecting.length > this.#voterKeys.size / 2 &&
+      rejectingVoters.length > this.#voterKeys.size / 2 &&
       !members.some(({ connected, hasOurKey }) => connected && !hasOurKey)
     );
   }

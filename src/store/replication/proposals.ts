@@ -65,7 +65,7 @@ export class Proposals {
   assignOffers(proposals: readonly Proposal[]): ForwardedProposal[] {
     return proposals.map((proposal) => {
       proposal.offer = this.#nextOffer++;
-      return asOffered(proposal);
+      return toForwardedProposal(proposal);
     });
   }
 
@@ -100,7 +100,7 @@ export class Proposals {
     return this.#pending
       .list()
       .filter((proposal) => proposal.term === term)
-      .map(asOffered);
+      .map(toForwardedProposal);
   }
 
   onApplied(number: number, outcome: Outcome): void {
@@ -123,8 +123,8 @@ export class Proposals {
    * entries, which leaves the outcome of these proposals unknown.
    */
   failSkippedTerms(term: number): void {
-    for (const { number, term: submitted } of this.#pending.list())
-      if (submitted > 0 && submitted <= term)
+    for (const { number, term: submittedTerm } of this.#pending.list())
+      if (submittedTerm > 0 && submittedTerm <= term)
         this.#take(number)?.reject(
           new StoreError("Unavailable", "This member fell behind: it is unknown whether the request was applied"),
         );
@@ -161,7 +161,7 @@ export class Proposals {
   }
 }
 
-function asOffered({ offer = 0, change, data }: Proposal): ForwardedProposal {
+function toForwardedProposal({ offer = 0, change, data }: Proposal): ForwardedProposal {
   return { number: offer, change, data };
 }
 

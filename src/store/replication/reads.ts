@@ -61,12 +61,12 @@ export class Reads {
         if (this.#requestIndex(read.context)) read.sentAtTick = tick;
       }
     }
-    const isLate = ({ read }: { readonly read: ReadBatch }) => read.deadlineMs <= nowMs;
-    for (const { read } of this.#confirmed.filter(isLate))
+    const isExpired = ({ read }: { readonly read: ReadBatch }) => read.deadlineMs <= nowMs;
+    for (const { read } of this.#confirmed.filter(isExpired))
       read.reject(
         new StoreError("Unavailable", "This member lags behind the others: try again, or use another server"),
       );
-    this.#confirmed = this.#confirmed.filter((confirmed) => !isLate(confirmed));
+    this.#confirmed = this.#confirmed.filter((confirmed) => !isExpired(confirmed));
   }
 
   get hasWaitingReads(): boolean {

@@ -83,7 +83,7 @@ const maxRetainedBytes = 64 * 1024 * 1024;
 /** The maximum size of an entry in the WAL, excluding its data. */
 export const entryOverhead = 32;
 /** How long a new leader may need to hear from every live member. */
-const firstContactMs = 500;
+const firstContactTimeoutMs = 500;
 /**
  * The timeout for a leadership transfer. It normally takes milliseconds, but a lost message is resent only after an
  * election timeout.
@@ -326,9 +326,9 @@ export class Replica {
   /** Explains to a client why there is no leader, and what to do. */
   noLeaderReason(): string {
     if (this.peers?.isRejectedByPeers === true) return rejectedByPeersText;
-    const forMs = this.#options.clock.monotonicMs() - this.#leaderlessSinceMs;
+    const leaderlessMs = this.#options.clock.monotonicMs() - this.#leaderlessSinceMs;
     const quorumDetails = lostQuorumText(this.state.members.list(), this.peers?.connections() ?? [], this.memberId);
-    return `There has been no leader for ${roundedDuration(forMs)}, so writes and consistent reads fail: ${quorumDetails}`;
+    return `There has been no leader for ${roundedDuration(leaderlessMs)}, so writes and consistent reads fail: ${quorumDetails}`;
   }
 
   /**
@@ -365,12 +365,12 @@ export class Replica {
   #reportDiskState(): void {
     const state = !this.wal.isFull ? "room" : this.#isDiskFull ? "behind" : "full";
     const others = this.state.members.list().filter(({ id, role }) => id !== this.memberId && role !== "witness");
-    const isNew = this.#fullDisks.announce(
+    const hasChanged = this.#fullDisks.announce(
       state,
       this.#options.directory,
       others.map(({ id }) => id),
     );
-    if (isNew) this.#rejectIfDiskFull();
+    if (hasChanged) this.#rejectIfDiskFull();
   }
 
   /** Throws Unavailable if so many disks are full that nothing can commit. */
@@ -440,8 +440,9 @@ export class Replica {
     const limit = Math.min(this.#options.maxRequestBytes, this.wal.maxEntryBytes - entryOverhead);
     if (data.length > limit)
       throw new StoreError("TooLarge", `A request of ${data.length} bytes is too large: at most ${limit} are allowed`);
-    const cost = data.length + entryOverhead;
-    if (this.raft.role === "leader" && !this.#walAdmission.hasSpace(cost)) await this.#walAdmission.waitForSpace(cost);
+    const walBytes = data.length + entryOverhead;
+    if (this.raft.role === "leader" && !this.#walAdmission.hasSpace(walBytes))
+      await this.#walAdmission.waitForSpace(walBytes);
     const { promise, resolve, reject } = Promise.withResolvers<Outcome>();
     const deadlineMs = this.#options.clock.monotonicMs() + this.#options.requestTimeoutMs;
     const isMembershipChange = isMemberChange(command);
@@ -548,8 +549,8 @@ export class Replica {
   /** Tries to append a forwarded proposal. Returns the rejection, or undefined if the proposal was appended. */
   async #tryForwarded(term: number, isMembershipChange: boolean, data: Uint8Array): Promise<Rejection | undefined> {
     try {
-      const cost = data.length + entryOverhead;
-      if (!this.#walAdmission.hasSpace(cost)) await this.#walAdmission.waitForSpace(cost);
+      const walBytes = data.length + entryOverhead;
+      if (!this.#walAdmission.hasSpace(walBytes)) await this.#walAdmission.waitForSpace(walBytes);
       return this.#isLeaderIn(term) && this.#offerToRaft(data, isMembershipChange) ? undefined : { error: undefined };
     } catch (cause) {
       const error =
@@ -738,12 +739,12 @@ export class Replica {
     // Only a request shows that this member's ID is still valid, because peers also send responses to former members.
     if (!message.type.endsWith("Response")) this.#foreignIdSinceTick = undefined;
     if (message.type === "appendEntries") {
-      let cost = 0;
-      for (const { data } of message.entries) cost += data.length + entryOverhead;
+      let walBytes = 0;
+      for (const { data } of message.entries) walBytes += data.length + entryOverhead;
       // Drop entries for which there is no space. The leader resends them, as it does after packet loss.
-      if (cost > 0) {
+      if (walBytes > 0) {
         const wasDiskFull = this.#isDiskFull;
-        this.#isDiskFull = this.#walAdmission.isFullFor(cost);
+        this.#isDiskFull = this.#walAdmission.isFullFor(walBytes);
         if (this.#isDiskFull && !wasDiskFull) {
           // Pending requests would wait for entries that this member cannot store.
           this.#reads.rejectAll(this.#diskFullError());
@@ -859,21 +860,21 @@ export class Replica {
    */
   async transferLeadership(to: MemberId): Promise<void> {
     const { clock } = this.#options;
-    const beganMs = clock.monotonicMs();
+    const startMs = clock.monotonicMs();
     while (this.raft.leader !== to) {
       this.checkAlive();
-      const tookMs = clock.monotonicMs() - beganMs;
+      const elapsedMs = clock.monotonicMs() - startMs;
       if (this.raft.role === "leader") {
         // Writes pause during a transfer, so start one only if the target is ready.
         if (this.raft.isResponsive(to) && this.raft.progressOf(to)?.inSync) this.raft.transferLeadership(to);
-        else if (tookMs >= firstContactMs)
+        else if (elapsedMs >= firstContactTimeoutMs)
           throw new StoreError(
             "InvalidArgument",
             `Cannot transfer leadership to member ${this.state.members.nameOf(to)}: it is not responding, or lags behind`,
           );
         this.schedulePump();
       }
-      if (tookMs >= transferTimeoutMs)
+      if (elapsedMs >= transferTimeoutMs)
         throw new StoreError("Unavailable", `Member ${to} did not become the leader within ${transferTimeoutMs} ms`);
       await sleep(clock, tickMs);
     }
@@ -948,8 +949,8 @@ export class Replica {
    */
   #dropLeaseIfStalled(): void {
     const { clock } = this.#options;
-    const passedMs = Math.max(clock.monotonicMs() - this.#lastTickMs, clock.now() - this.#lastTickWallMs);
-    if (passedMs > stallThresholdMs) this.raft.dropLease();
+    const sinceLastTickMs = Math.max(clock.monotonicMs() - this.#lastTickMs, clock.now() - this.#lastTickWallMs);
+    if (sinceLastTickMs > stallThresholdMs) this.raft.dropLease();
   }
 
   #tick(): void {

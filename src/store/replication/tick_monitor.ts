@@ -35,9 +35,10 @@ export class TickMonitor {
     const nowMs = this.#clock.monotonicMs();
     const elapsedMs = nowMs - this.#startMs;
     // Being up to one tick period late is normal, because the current tick has not finished yet.
-    const lateMs = elapsedMs - this.#ticks * this.#tickMs;
-    const jumpedMs = this.#clock.now() - this.#startWallMs - elapsedMs;
-    if (lateMs > -this.#tickMs / 10 && lateMs <= 2 * this.#tickMs && Math.abs(jumpedMs) <= this.#tickMs) return false;
+    const tickLagMs = elapsedMs - this.#ticks * this.#tickMs;
+    const wallClockJumpMs = this.#clock.now() - this.#startWallMs - elapsedMs;
+    if (tickLagMs > -this.#tickMs / 10 && tickLagMs <= 2 * this.#tickMs && Math.abs(wallClockJumpMs) <= this.#tickMs)
+      return false;
     // Restart the measurement from the beginning of the current tick. Otherwise a heartbeat sent now could appear more
     // recent than it is.
     const sinceTickMs = Math.min(this.#tickMs, Math.max(0, nowMs - this.#lastTickMs));

@@ -346,16 +346,18 @@ function writeVersion(writer: ByteWriter, version: Version, withKey: boolean): v
 function readVersions(reader: ByteReader, into: Version[]): void {
   while (reader.remaining > 0) {
     const flags = reader.u8();
-    const before = into[into.length - 1];
-    const name = flags & 1 ? reader.text() : before?.name;
+    const lastRead = into[into.length - 1];
+    const name = flags & 1 ? reader.text() : lastRead?.name;
     if (name === undefined) throw new RangeError("a version has no key");
-    const previous = before?.name === name ? before : undefined;
+    const previous = lastRead?.name === name ? lastRead : undefined;
     const createRevision = reader.varint();
     const modRevision = reader.varint();
     const version = reader.varint();
-    const sub = reader.varint();
+    const subRevision = reader.varint();
     const lease = flags & 2 ? reader.i64() : 0n;
     const value = reader.bytes();
-    into.push(new Version(previous?.name ?? name, value, createRevision, modRevision, version, lease, sub, previous));
+    into.push(
+      new Version(previous?.name ?? name, value, createRevision, modRevision, version, lease, subRevision, previous),
+    );
   }
 }

@@ -30,9 +30,9 @@ export async function writeSnapshot(
   heads: Iterable<Version>,
 ): Promise<number> {
   const path = snapshotPath(directory);
-  const temporary = `${path}.tmp`;
-  await disk.remove(temporary);
-  const file = await disk.open(temporary, { create: "new" });
+  const temporaryPath = `${path}.tmp`;
+  await disk.remove(temporaryPath);
+  const file = await disk.open(temporaryPath, { create: "new" });
   let offset = 0;
   try {
     for (const bytes of encodeSnapshot(state, heads)) {
@@ -42,13 +42,13 @@ export async function writeSnapshot(
     await file.sync();
   } catch (error) {
     await file.close().catch(() => undefined);
-    await disk.remove(temporary).catch(() => undefined);
+    await disk.remove(temporaryPath).catch(() => undefined);
     throw error;
   }
   await file.close();
   // A crash between the two renames leaves only the previous snapshot, which readSnapshot handles.
   if (await disk.exists(path)) await disk.rename(path, previousSnapshotPath(directory));
-  await disk.rename(temporary, path);
+  await disk.rename(temporaryPath, path);
   await disk.syncDirectory(directory);
   return offset;
 }

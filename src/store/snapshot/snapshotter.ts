@@ -127,7 +127,8 @@ export class Snapshotter {
   get #hasShrunk(): boolean {
     const { clock, snapshotBytes, state } = this.#options;
     if (clock.monotonicMs() < this.#nextShrinkAttemptMs) return false;
-    const isMuchSmaller = (now: number, before: number) => before > shrinkFactor * Math.max(now, snapshotBytes);
+    const isMuchSmaller = (currentBytes: number, previousBytes: number) =>
+      previousBytes > shrinkFactor * Math.max(currentBytes, snapshotBytes);
     return (
       isMuchSmaller(state.mvcc.bytesInUse, this.#stateBytes) ||
       isMuchSmaller(this.#lastSnapshotBytes, this.#previousSnapshotBytes)

@@ -5,7 +5,7 @@ import { crc32 } from "../checksum.ts";
 import type { PeerFrame } from "../replication/peer_message.ts";
 import { type LoadedSnapshot, readSnapshotFile, snapshotPath } from "./snapshot.ts";
 
-type Install = Extract<Message, { readonly type: "installSnapshot" }>;
+type InstallMessage = Extract<Message, { readonly type: "installSnapshot" }>;
 type Offer = Extract<PeerFrame, { readonly kind: "snapshotOffer" }>;
 type Chunk = Extract<PeerFrame, { readonly kind: "snapshotChunk" }>;
 type Progress = Extract<PeerFrame, { readonly kind: "snapshotProgress" }>;
@@ -21,11 +21,11 @@ export interface SnapshotTransferOptions {
   /** Called when this member's own snapshot turns out to be corrupt, so that a new one is written. */
   readonly onCorrupt: () => void;
   /** Called with the Raft message for a peer's snapshot once that snapshot is durable and verified. */
-  readonly onReceived: (message: Install) => void;
+  readonly onReceived: (message: InstallMessage) => void;
 }
 
 interface Outgoing {
-  readonly message: Install;
+  readonly message: InstallMessage;
   readonly file: DiskFile;
   readonly length: number;
   /** The offset of the next chunk to send. */
@@ -38,7 +38,7 @@ interface Outgoing {
 
 interface Incoming {
   readonly from: MemberId;
-  readonly message: Install;
+  readonly message: InstallMessage;
   readonly length: number;
   readonly path: string;
   readonly file: DiskFile;
@@ -76,7 +76,7 @@ export class SnapshotTransfer {
   }
 
   /** Starts sending this member's snapshot for an `installSnapshot` message. */
-  offer(message: Install): void {
+  offer(message: InstallMessage): void {
     void this.#enqueue(async () => {
       const { to } = message;
       await this.#closeOutgoing(to);
@@ -87,7 +87,7 @@ export class SnapshotTransfer {
     });
   }
 
-  #sendOffer({ to, snapshot, term }: Install, length: number): boolean {
+  #sendOffer({ to, snapshot, term }: InstallMessage, length: number): boolean {
     return this.#options.send(to, { kind: "snapshotOffer", snapshot, term, length });
   }
 
@@ -118,8 +118,8 @@ export class SnapshotTransfer {
     for (const [to, outgoing] of this.#outgoing) {
       if (++outgoing.silentTicks % resendTicks !== 0) continue;
       // The receiver needs time to verify a complete file. Repeat the offer meanwhile, in case its reply was lost.
-      const mayWait = outgoing.nextOffset === outgoing.length && outgoing.silentTicks < 10 * resendTicks;
-      if (mayWait && this.#sendOffer(outgoing.message, outgoing.length)) outgoing.offeredAgain = true;
+      const isAwaitingVerification = outgoing.nextOffset === outgoing.length && outgoing.silentTicks < 10 * resendTicks;
+      if (isAwaitingVerification && this.#sendOffer(outgoing.message, outgoing.length)) outgoing.offeredAgain = true;
       else void this.#enqueue(() => this.#failOutgoing(to));
     }
   }
@@ -196,7 +196,7 @@ export class SnapshotTransfer {
   async #handleOffer(from: MemberId, self: MemberId, { snapshot, term, length }: Offer): Promise<void> {
     const { disk, directory } = this.#options;
     const { index } = snapshot;
-    const message: Install = { type: "installSnapshot", from, to: self, term, snapshot };
+    const message: InstallMessage = { type: "installSnapshot", from, to: self, term, snapshot };
     const verified = this.#verifiedSnapshot;
     if (verified?.index === index && verified.loaded.bytes === length) return this.#deliverToRaft(message);
     await this.#incoming?.file.close();
@@ -257,7 +257,7 @@ export class SnapshotTransfer {
     this.#deliverToRaft(message);
   }
 
-  #deliverToRaft(message: Install): void {
+  #deliverToRaft(message: InstallMessage): void {
     this.#options.onReceived(message);
     const { index } = message.snapshot;
     this.#options.send(message.from, { kind: "snapshotProgress", index, offset: 0, state: "done" });

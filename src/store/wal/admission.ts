@@ -69,12 +69,12 @@ export class Admission {
     const { wal, checkAlive, scheduleWrite, appendInFlight, describeFullDisk } = this.#options;
     while (true) {
       checkAlive();
-      const verdict = wal.checkSpace(this.#outstandingBytes + cost);
-      if (verdict === "yes") {
+      const spaceStatus = wal.checkSpace(this.#outstandingBytes + cost);
+      if (spaceStatus === "yes") {
         this.#outstandingBytes += cost;
         return;
       }
-      if (verdict === "full")
+      if (spaceStatus === "full")
         throw new StoreError(
           "NoSpace",
           `${describeFullDisk()}: nothing was changed. Writes resume automatically when disk space is freed`,

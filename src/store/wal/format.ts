@@ -99,9 +99,9 @@ function hasDataInEverySector(record: Uint8Array, offset: number): boolean {
   let at = sectorBytes - (offset % sectorBytes);
   while (at < record.length) {
     const end = Math.min(at + sectorBytes, record.length);
-    let found = 0;
-    for (let byte = at; byte < end && found < 2; byte++) if (record[byte] !== 0) found++;
-    if (found < 2) return false;
+    let nonZeroCount = 0;
+    for (let byte = at; byte < end && nonZeroCount < 2; byte++) if (record[byte] !== 0) nonZeroCount++;
+    if (nonZeroCount < 2) return false;
     at = end;
   }
   return true;
@@ -124,9 +124,9 @@ export function finishRecord(writer: ByteWriter, sequence: number, salt: number,
   // Find a mask that leaves two non-zero bytes in every sector. A sector rules out a mask only if nearly all of its
   // bytes equal that mask, so only a crafted value could rule out all masks.
   while (mask < 255 && !hasDataInEverySector(record, offset)) {
-    const next = mask + 1;
-    for (let at = 0; at < payload.length; at++) payload[at] = (payload[at] ?? 0) ^ mask ^ next;
-    mask = next;
+    const nextMask = mask + 1;
+    for (let at = 0; at < payload.length; at++) payload[at] = (payload[at] ?? 0) ^ mask ^ nextMask;
+    mask = nextMask;
   }
   view.setUint8(4, mask);
   view.setUint32(16, crc32(payload, crc32(record.subarray(0, 16))), true);
@@ -231,13 +231,13 @@ export function decodeBatch(payload: Uint8Array): Batch {
   const reader = new ByteReader(payload);
   const hardState = { term: reader.varint(), vote: reader.u64(), commit: reader.varint() };
   const count = reader.varint();
-  const first = reader.varint();
-  if (count === 0 && first > 0) return { hardState, entries: [], restartAfter: first - 1 };
+  const firstIndex = reader.varint();
+  if (count === 0 && firstIndex > 0) return { hardState, entries: [], restartAfter: firstIndex - 1 };
   const entries: Entry[] = [];
   for (let at = 0; at < count; at++) {
     const type = entryTypes[reader.u8()];
     if (type === undefined) throw new RangeError("an entry has a type that this release does not support");
-    entries.push({ index: first + at, type, term: reader.varint(), data: reader.bytes() });
+    entries.push({ index: firstIndex + at, type, term: reader.varint(), data: reader.bytes() });
   }
   return { hardState, entries };
 }

@@ -90,8 +90,11 @@ export async function readSegments(
       throw corruptionError(path, 16, `its header identifies it as segment ${header.number}`);
     if (bytes.length < header.size)
       throw corruptionError(path, bytes.length, `it is truncated: ${header.size} bytes were allocated`);
-    const first = segments[0]?.header;
-    if (first !== undefined && (first.clusterId !== header.clusterId || first.memberId !== header.memberId))
+    const firstHeader = segments[0]?.header;
+    if (
+      firstHeader !== undefined &&
+      (firstHeader.clusterId !== header.clusterId || firstHeader.memberId !== header.memberId)
+    )
       throw corruptionError(path, 24, "it belongs to a different member than the preceding segments");
     const segment = readSegment(path, bytes, header, sequence);
     if (segment.lastSequence !== undefined) {
@@ -135,11 +138,11 @@ export async function zeroTornTail(
   { segments, torn }: { readonly segments: readonly RecoveredSegment[]; readonly torn: TornTail | undefined },
   log: Log,
 ): Promise<void> {
-  const marker = `${directory}/cutting`;
-  if (torn === undefined && !(await disk.exists(marker))) return;
+  const markerPath = `${directory}/cutting`;
+  if (torn === undefined && !(await disk.exists(markerPath))) return;
   if (torn !== undefined)
     log.warn("discarded an incomplete write at the end of the log, left by a crash or power failure", { ...torn });
-  await (await disk.open(marker, { create: true })).close();
+  await (await disk.open(markerPath, { create: true })).close();
   await disk.syncDirectory(directory);
   const lastUsedSegment = segments.findLastIndex(({ batches }) => batches.length > 0);
   for (const { header, size, end } of segments.slice(Math.max(0, lastUsedSegment))) {
@@ -151,7 +154,7 @@ export async function zeroTornTail(
       await file.close();
     }
   }
-  await disk.remove(marker);
+  await disk.remove(markerPath);
   await disk.syncDirectory(directory);
 }
 
@@ -236,13 +239,13 @@ export function replayBatches(
           entries.length = 0;
           continue;
         }
-        const expected = firstIndex + entries.length;
-        if (entry.index > expected)
+        const expectedIndex = firstIndex + entries.length;
+        if (entry.index > expectedIndex)
           throw new StoreError(
             "Corrupt",
-            `The log in ${directory} lacks entries ${expected} to ${entry.index - 1}, which the snapshot does not hold either. ${corruptionAdvice}`,
+            `The log in ${directory} lacks entries ${expectedIndex} to ${entry.index - 1}, which the snapshot does not hold either. ${corruptionAdvice}`,
           );
-        if (entry.index < expected) entries.length = entry.index - firstIndex;
+        if (entry.index < expectedIndex) entries.length = entry.index - firstIndex;
         entries.push(entry);
       }
     }

@@ -25,12 +25,12 @@ export class SyncMeter {
   }
 
   recordEnd(bytes: number): void {
-    const tookMs = this.inFlightMs;
+    const durationMs = this.inFlightMs;
     this.#startedMs = undefined;
     this.count++;
     this.bytes += bytes;
-    this.totalMs += tookMs;
-    const bucket = boundsMs.findIndex((bound) => tookMs <= bound);
+    this.totalMs += durationMs;
+    const bucket = boundsMs.findIndex((bound) => durationMs <= bound);
     const at = bucket < 0 ? boundsMs.length : bucket;
     this.#counts[at] = (this.#counts[at] ?? 0) + 1;
   }

@@ -184,11 +184,11 @@ export class Wal {
    * are not yet appended. If the result is "wait", call again after `waitForNextSegment()`.
    */
   checkSpace(bytes: number): "yes" | "wait" | "full" {
-    const available =
+    const availableBytes =
       this.#spare === undefined
         ? this.#current.size - this.#offset - reservedBytes
         : this.#spare.size - firstRecordOffset - reservedBytes;
-    if (bytes <= available) return "yes";
+    if (bytes <= availableBytes) return "yes";
     if (this.#sparePreparation !== undefined) return "wait";
     if (this.#spare !== undefined) return "wait";
     return "full";
@@ -326,7 +326,7 @@ export class Wal {
    * because that record has the term and vote, and the current segment may still be empty.
    */
   async deleteSegmentsThrough(index: number): Promise<void> {
-    let removed = 0;
+    let removedCount = 0;
     while (this.#segments.length > 1) {
       const oldest = this.#segments[0];
       const hasLaterRecords = this.#segments.some((segment) => segment !== oldest && segment.holdsRecords);
@@ -334,9 +334,9 @@ export class Wal {
       this.#segments.shift();
       await oldest.file.close();
       await this.#options.disk.remove(segmentPath(this.#options.directory, oldest.header.number));
-      removed++;
+      removedCount++;
     }
-    if (removed > 0) await this.#options.disk.syncDirectory(this.#options.directory);
+    if (removedCount > 0) await this.#options.disk.syncDirectory(this.#options.directory);
   }
 
   /** Closes the segment files. The caller must have awaited its last `append`. */
@@ -367,7 +367,7 @@ async function createSegment(
   number: number,
 ): Promise<Segment> {
   const { disk, directory, segmentBytes } = options;
-  const temporary = `${directory}/next.tmp`;
+  const temporaryPath = `${directory}/next.tmp`;
   const saltBytes = options.random.bytes(4);
   const header: SegmentHeader = {
     number,
@@ -376,17 +376,17 @@ async function createSegment(
     size: segmentBytes,
     salt: new DataView(saltBytes.buffer, saltBytes.byteOffset).getUint32(0),
   };
-  await disk.remove(temporary);
-  const file = await disk.open(temporary, { create: "new" });
+  await disk.remove(temporaryPath);
+  const file = await disk.open(temporaryPath, { create: "new" });
   try {
     await file.allocate(segmentBytes);
     await file.write(0, encodeSegmentHeader(header));
     await file.sync();
-    await disk.rename(temporary, segmentPath(directory, number));
+    await disk.rename(temporaryPath, segmentPath(directory, number));
     await disk.syncDirectory(directory);
   } catch (error) {
     await file.close().catch(() => undefined);
-    await disk.remove(temporary).catch(() => undefined);
+    await disk.remove(temporaryPath).catch(() => undefined);
     throw error;
   }
   return { header, file, size: segmentBytes, lastIndex: 0, holdsRecords: false };

@@ -66,7 +66,7 @@ const retryMs = 1000;
  * How long peers must keep addressing this witness by a different ID before it rejoins the cluster. This is longer than
  * any message can be in flight.
  */
-const foreignIdMs = 8000;
+const foreignIdTimeoutMs = 8000;
 
 /** Whether the directory belongs to a witness that has already joined a cluster. */
 export async function containsWitness(disk: Disk, directory: string): Promise<boolean> {
@@ -225,15 +225,15 @@ class WitnessProcess implements Witness {
   async #processQueue(): Promise<void> {
     try {
       while (this.#queue.length > 0 && !this.#isStopped) {
-        const { record: before, version } = await this.#file.read();
-        let record = before;
+        const { record: storedRecord, version } = await this.#file.read();
+        let record = storedRecord;
         const replies: Message[] = [];
         for (const message of this.#queue.splice(0)) {
           const step = stepWitness(this.memberId, record, message);
           record = step.record;
           if (step.reply !== undefined) replies.push(step.reply);
         }
-        if (record !== before && !(await this.#file.swap(version, record)))
+        if (record !== storedRecord && !(await this.#file.swap(version, record)))
           throw new StoreError("Unavailable", "Another writer has modified the witness's record");
         if (this.#isStopped) return;
         for (const reply of replies) this.#peers?.send(reply);
@@ -253,7 +253,7 @@ class WitnessProcess implements Witness {
     const { clock, disk, directory, log } = this.#options;
     const nowMs = clock.monotonicMs();
     this.#foreignIdSinceMs ??= nowMs;
-    if (nowMs - this.#foreignIdSinceMs < foreignIdMs) return;
+    if (nowMs - this.#foreignIdSinceMs < foreignIdTimeoutMs) return;
     this.#foreignIdSinceMs = undefined;
     const error = new StoreError(
       "Unavailable",

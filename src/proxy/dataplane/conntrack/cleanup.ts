@@ -8,16 +8,21 @@ import { anyPort, hasCurrentDestination, type StaleEntry } from "./stale_entries
  * Deletes the conntrack entries of UDP flows, so that each flow's next datagram is routed again. Uses the conntrack
  * tool if netlink is unavailable. If the tool is not installed, the flows expire after their timeout.
  */
-export async function deleteFlows(stale: readonly StaleEntry[], netlink: Netlink | undefined): Promise<void> {
-  if (stale.length === 0) return;
-  if (netlink !== undefined) return deleteMatching((flow) => stale.some((entry) => isStale(flow, entry)), netlink);
-  for (const { address, port, endpoint } of stale) {
-    const [to, toPort] = endpoint?.split(" . ") ?? [address, String(port)];
+export async function deleteFlows(staleEntries: readonly StaleEntry[], netlink: Netlink | undefined): Promise<void> {
+  if (staleEntries.length === 0) return;
+  if (netlink !== undefined)
+    return deleteMatching((flow) => staleEntries.some((entry) => isStale(flow, entry)), netlink);
+  for (const { address, port, endpoint } of staleEntries) {
+    const [replyAddress, replyPort] = endpoint?.split(" . ") ?? [address, String(port)];
     const originalDestination = [
       ...option("--orig-dst", address),
       ...option("--orig-port-dst", port === anyPort ? undefined : String(port)),
     ];
-    await deleteWithTool([...originalDestination, ...option("--reply-src", to), ...option("--reply-port-src", toPort)]);
+    await deleteWithTool([
+      ...originalDestination,
+      ...option("--reply-src", replyAddress),
+      ...option("--reply-port-src", replyPort),
+    ]);
   }
 }
 

@@ -103,14 +103,16 @@ export function staleAffinities({ removed, parts }: ElementChange): StaleEntry[]
   const isSticky = ({ setName }: Element) => setName === "sticky" || setName === "sticky_node_ports";
   for (const { before, after } of parts) {
     if (!before.some(isSticky)) continue;
-    const remaining = new Set(after.filter(({ setName }) => setName.endsWith("endpoints")).map(({ value }) => value));
+    const remainingEndpoints = new Set(
+      after.filter(({ setName }) => setName.endsWith("endpoints")).map(({ value }) => value),
+    );
     const isStillSticky = after.some(isSticky);
     for (const element of before)
       if (!isStillSticky && isSticky(element)) stale.push(frontendOf(element));
       else if (
         isStillSticky &&
         element.setName.endsWith("endpoints") &&
-        !remaining.has(element.value) &&
+        !remainingEndpoints.has(element.value) &&
         removed.includes(element)
       )
         stale.push({ ...frontendOf(element), endpoint: element.value });

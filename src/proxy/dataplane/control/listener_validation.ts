@@ -42,8 +42,8 @@ function oneOf<const T extends string | number>(allowed: readonly T[], value: un
 
 function endpoints(value: unknown, at: string): EndpointAddress[] {
   return listOf(value, at, (item, itemPath) => {
-    const { address, port: number } = object(item, itemPath);
-    return { address: ipv4(address, `${itemPath}.address`), port: port(number, `${itemPath}.port`) };
+    const { address, port: portValue } = object(item, itemPath);
+    return { address: ipv4(address, `${itemPath}.address`), port: port(portValue, `${itemPath}.port`) };
   });
 }
 

@@ -151,9 +151,9 @@ function checkListChange<T>(value: unknown, at: string, check: (item: unknown, a
 }
 
 function checkHealthCheck(value: unknown, at: string): HealthCheck {
-  const { port: number, namespace, name, localEndpoints } = object(value, at);
+  const { port: portValue, namespace, name, localEndpoints } = object(value, at);
   return {
-    port: port(number, `${at}.port`),
+    port: port(portValue, `${at}.port`),
     namespace: text(namespace, `${at}.namespace`),
     name: text(name, `${at}.name`),
     localEndpoints: integer(localEndpoints, `${at}.localEndpoints`, 0),
@@ -162,11 +162,11 @@ function checkHealthCheck(value: unknown, at: string): HealthCheck {
 
 /** Validates a port that a host process listens on, and that the proxy therefore leaves to the host. */
 function checkKeptPort(value: unknown, at: string): HostListeningPort {
-  const { protocol, address, port: number } = object(value, at);
+  const { protocol, address, port: portValue } = object(value, at);
   return {
     protocol: protocolOf(protocol, at),
     address: ipv4(address, `${at}.address`),
-    port: port(number, `${at}.port`),
+    port: port(portValue, `${at}.port`),
   };
 }
 
@@ -185,7 +185,7 @@ function checkStatus(value: unknown): DataplaneStatus {
 
 function checkMetrics(value: unknown): Readonly<Record<string, HttpMetrics>> {
   const numbers = (list: unknown, at: string) => array(list, at).map((item) => integer(item, at, 0));
-  const checked = Object.entries(object(value, "figures")).map(([key, item]): [string, HttpMetrics] => {
+  const metricsByRoute = Object.entries(object(value, "figures")).map(([key, item]): [string, HttpMetrics] => {
     const at = `figures of ${key}`;
     const route = object(item, at);
     const count = (name: string) => integer(Math.round(Number(route[name])), `${at}.${name}`, 0);
@@ -201,7 +201,7 @@ function checkMetrics(value: unknown): Readonly<Record<string, HttpMetrics>> {
       },
     ];
   });
-  return Object.fromEntries(checked);
+  return Object.fromEntries(metricsByRoute);
 }
 
 function checkHttpStatus(value: unknown): HttpStatus {
@@ -209,9 +209,9 @@ function checkHttpStatus(value: unknown): HttpStatus {
   return {
     listeners: array(listeners, "status.http.listeners").map((item, n) => {
       const at = `status.http.listeners[${n}]`;
-      const { port: number, address, problem } = object(item, at);
+      const { port: portValue, address, problem } = object(item, at);
       return {
-        port: port(number, `${at}.port`),
+        port: port(portValue, `${at}.port`),
         ...(address === undefined ? {} : { address: ipv4(address, `${at}.address`) }),
         ...(problem === undefined ? {} : { problem: text(problem, `${at}.problem`) }),
       };

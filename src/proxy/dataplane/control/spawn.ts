@@ -220,10 +220,10 @@ class Link implements ProxyConnection {
     return `${process.pid}-${Math.round(this.#options.clock.now())}`;
   }
 
-  async #start(wrap: (command: Command) => Command): Promise<ControlConnection> {
+  async #start(wrapCommand: (command: Command) => Command): Promise<ControlConnection> {
     const { clock } = this.#options;
     this.#shutdown.signal.throwIfAborted();
-    const child = this.#spawn(wrap);
+    const child = this.#spawn(wrapCommand);
     const deadlineMs = clock.monotonicMs() + startTimeoutMs;
     while (clock.monotonicMs() < deadlineMs) {
       await sleep(clock, pollMs, this.#shutdown.signal);
@@ -242,9 +242,9 @@ class Link implements ProxyConnection {
   async #retire(oldProxy: ControlConnection): Promise<void> {
     const { clock } = this.#options;
     const { pid, version } = oldProxy.hello;
-    const done = new AbortController();
-    const timeout = sleep(clock, handoverTimeoutMs, done.signal).then(() => {
-      if (done.signal.aborted) return;
+    const timeoutAbort = new AbortController();
+    const timeout = sleep(clock, handoverTimeoutMs, timeoutAbort.signal).then(() => {
+      if (timeoutAbort.signal.aborted) return;
       oldProxy.close();
       throw new Error(
         `The running proxy (version ${version}, process ${pid}) did not hand over within ${handoverTimeoutMs / 1000} s: stop it with kill -9 ${pid}, which drops its connections`,
@@ -253,14 +253,14 @@ class Link implements ProxyConnection {
     try {
       await Promise.race([oldProxy.request({ type: "retire" }).then(() => oldProxy.closed), timeout]);
     } finally {
-      done.abort();
+      timeoutAbort.abort();
     }
   }
 
-  #spawn(wrap: (command: Command) => Command): { failure: Error | undefined } {
+  #spawn(wrapCommand: (command: Command) => Command): { failure: Error | undefined } {
     const { logPath, path } = this.#directory;
     const { executable, args: baseArgs } = this.#options;
-    const { executable: program, args } = wrap({ executable, args: [...baseArgs, "--directory", path] });
+    const { executable: program, args } = wrapCommand({ executable, args: [...baseArgs, "--directory", path] });
     if (existsSync(logPath) && statSync(logPath).size > logLimitBytes) renameSync(logPath, `${logPath}.1`);
     const logFile = openSync(logPath, "a", 0o600);
     const outcome: { failure: Error | undefined } = { failure: undefined };
@@ -276,8 +276,8 @@ class Link implements ProxyConnection {
         outcome.failure = new Error(`Cannot start the proxy (${program})`, { cause });
       });
       child.on("exit", (code, signal) => {
-        const why = `exited with ${signal ?? `exit code ${code}`}: ${lastLine(logPath)}`;
-        outcome.failure = new Error(`The proxy (${[program, ...args].join(" ")}) ${why}`);
+        const exitDescription = `exited with ${signal ?? `exit code ${code}`}: ${lastLine(logPath)}`;
+        outcome.failure = new Error(`The proxy (${[program, ...args].join(" ")}) ${exitDescription}`);
       });
       child.unref();
     } finally {
@@ -321,8 +321,8 @@ export async function stopProxy(path: string, options: StopProxyOptions): Promis
   }
   const deadlineMs = clock.monotonicMs() + 5000;
   while (directory.lockHolderPid() !== undefined && clock.monotonicMs() < deadlineMs) await sleep(clock, pollMs);
-  const holder = directory.lockHolderPid();
-  if (holder !== undefined) process.kill(holder, "SIGKILL");
+  const holderPid = directory.lockHolderPid();
+  if (holderPid !== undefined) process.kill(holderPid, "SIGKILL");
   if (lastState !== undefined && !areRulesRemoved && !keepsRules)
     await removeFromHost(lastState.serviceCidr, defaultPrivateAddress);
   if (options.keepsDirectory) directory.removeKeys();

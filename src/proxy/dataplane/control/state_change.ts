@@ -87,11 +87,11 @@ const knownSorted = new WeakSet<readonly unknown[]>();
 
 function isSorted<T>(list: readonly T[], keyOf: (item: T) => string): boolean {
   if (knownSorted.has(list)) return true;
-  let last = "";
+  let previousKey = "";
   for (const item of list) {
     const key = keyOf(item);
-    if (key <= last) return false;
-    last = key;
+    if (key <= previousKey) return false;
+    previousKey = key;
   }
   knownSorted.add(list);
   return true;
@@ -104,20 +104,20 @@ function isSorted<T>(list: readonly T[], keyOf: (item: T) => string): boolean {
 function listChange<T>(old: readonly T[], current: readonly T[], keyOf: (item: T) => string): ListChange<T> {
   const put: T[] = [];
   const drop: string[] = [];
-  let at = 0;
+  let oldIndex = 0;
   for (const item of current) {
-    if (old[at] === item) {
-      at++;
+    if (old[oldIndex] === item) {
+      oldIndex++;
       continue;
     }
     const key = keyOf(item);
-    for (let oldItem = old[at]; oldItem !== undefined && keyOf(oldItem) < key; oldItem = old[++at])
+    for (let oldItem = old[oldIndex]; oldItem !== undefined && keyOf(oldItem) < key; oldItem = old[++oldIndex])
       drop.push(keyOf(oldItem));
-    const before = old[at];
-    if (before !== undefined && keyOf(before) === key) at++;
+    const before = old[oldIndex];
+    if (before !== undefined && keyOf(before) === key) oldIndex++;
     if (before !== item) put.push(item);
   }
-  for (const item of old.slice(at)) drop.push(keyOf(item));
+  for (const item of old.slice(oldIndex)) drop.push(keyOf(item));
   return { put, drop };
 }
 
@@ -125,16 +125,17 @@ function applyListChange<T>(old: readonly T[], { put, drop }: ListChange<T>, key
   if (put.length === 0 && drop.length === 0) return old;
   const dropped = new Set(drop);
   const list: T[] = [];
-  let next = 0;
+  let putIndex = 0;
   for (const item of old) {
     const key = keyOf(item);
-    for (let added = put[next]; added !== undefined && keyOf(added) < key; added = put[++next]) list.push(added);
-    const replacement = put[next];
+    for (let added = put[putIndex]; added !== undefined && keyOf(added) < key; added = put[++putIndex])
+      list.push(added);
+    const replacement = put[putIndex];
     if (replacement !== undefined && keyOf(replacement) === key) {
       list.push(replacement);
-      next++;
+      putIndex++;
     } else if (!dropped.has(key)) list.push(item);
   }
-  list.push(...put.slice(next));
+  list.push(...put.slice(putIndex));
   return list;
 }

@@ -39,13 +39,13 @@ export async function startDnsServer(options: DnsServerOptions): Promise<DnsServ
     // An error means that a client closed its socket before the response arrived.
     error: () => {},
   });
-  let listening: TcpListener;
+  let tcpListener: TcpListener;
   try {
-    listening = await tcp.listen(address, ports.tcp, (stream) => {
-      const queries = new QueryStream(stream, options, () => streams.delete(queries));
+    tcpListener = await tcp.listen(address, ports.tcp, (stream) => {
+      const queryStream = new QueryStream(stream, options, () => streams.delete(queryStream));
       if (streams.size >= maxStreams) queueMicrotask(() => stream.reset());
-      else streams.add(queries);
-      return queries;
+      else streams.add(queryStream);
+      return queryStream;
     });
   } catch (error) {
     socket.close();
@@ -53,10 +53,10 @@ export async function startDnsServer(options: DnsServerOptions): Promise<DnsServ
   }
   return {
     udpPort: socket.port,
-    tcpPort: listening.port,
+    tcpPort: tcpListener.port,
     close() {
       socket.close();
-      listening.stop();
+      tcpListener.stop();
       for (const { stream } of streams) stream.reset();
     },
   };

@@ -39,11 +39,11 @@ export interface Decision {
   };
 }
 
-const none: readonly never[] = [];
+const emptyList: readonly never[] = [];
 const errorDecision = (status: number, match?: Match<LiveRoute>): Decision => ({
   ...(match === undefined ? {} : { liveRoute: match.data, route: match.route }),
   response: errorPage(status),
-  responseChanges: none,
+  responseChanges: emptyList,
 });
 
 const statusWithoutRoute: Readonly<Record<NoMatch, number>> = { badPath: 400, none: 404, tooLong: 414 };
@@ -71,19 +71,19 @@ export function decide(
     if (backend === undefined) return errorDecision(500, match);
     const { method, target, authority, length, upgrade } = request;
     const head = { method, target, authority, headers: headers(), length, upgrade };
-    return { liveRoute, route, responseChanges: none, call: { backend, head, mirrors: none, affinity } };
+    return { liveRoute, route, responseChanges: emptyList, call: { backend, head, mirrors: emptyList, affinity } };
   }
 
-  const ownFilters = [...(route.filters ?? none), ...(backend?.state.filters ?? none)];
+  const ownFilters = [...(route.filters ?? emptyList), ...(backend?.state.filters ?? emptyList)];
   // A backend may interpret an ambiguous path as the path of another route, so apply that route's access filters too.
   const inheritedSteps = inheritedGuards(match);
   const filters = [...ownFilters, ...inheritedSteps.map(({ filter }) => filter)];
   const plan = new Plan(client, request, match, dependencies.randomFraction);
-  const releases: (() => void)[] = [];
-  const finish = (): Decision => {
+  const releaseCallbacks: (() => void)[] = [];
+  const buildDecision = (): Decision => {
     const { response, responseChanges, requestChanges, target, authority } = plan;
-    if (response !== undefined) return { liveRoute, route, response, responseChanges, releaseCallbacks: releases };
-    if (backend === undefined) return { ...errorDecision(500, match), releaseCallbacks: releases };
+    if (response !== undefined) return { liveRoute, route, response, responseChanges, releaseCallbacks };
+    if (backend === undefined) return { ...errorDecision(500, match), releaseCallbacks };
     const changedHeaders = requestChanges.reduce<readonly string[]>(changeHeaders, headers());
     const { method, length, upgrade } = request;
     const head = { method, target, authority, headers: changedHeaders, length, upgrade };
@@ -92,13 +92,13 @@ export function decide(
       liveRoute,
       route,
       responseChanges,
-      releaseCallbacks: releases,
+      releaseCallbacks,
       call: { backend, head, mirrors, affinity },
     };
   };
   const applyFrom = (from: number): Decision | Promise<Decision> => {
     const pendingCheck = plan.applyFilters(filters, from);
-    if (pendingCheck === undefined) return finish();
+    if (pendingCheck === undefined) return buildDecision();
     const inheritedMatch =
       pendingCheck.next > ownFilters.length
         ? inheritedSteps[pendingCheck.next - ownFilters.length - 1]?.match
@@ -107,7 +107,7 @@ export function decide(
       // The identity headers from the matched route's authentication take precedence over those from another route.
       if (requestChange !== undefined) plan.requestChanges[inheritedMatch ? "unshift" : "push"](requestChange);
       if (responseChange !== undefined) plan.responseChanges.push(responseChange);
-      if (release !== undefined) releases.push(release);
+      if (release !== undefined) releaseCallbacks.push(release);
       plan.response = denial;
       return applyFrom(pendingCheck.next);
     };

@@ -113,8 +113,8 @@ export class Exchange implements ClientEvents, UpstreamEvents, EndpointOutcome, 
   }
 
   get bufferedBytes(): number {
-    const unwritten = this.#upstreamRequest?.bufferedBytes ?? this.#tunnel?.unwrittenBytes ?? 0;
-    return Math.max(unwritten, this.#replayBody === undefined ? 0 : this.#replayBytes);
+    const unwrittenBytes = this.#upstreamRequest?.bufferedBytes ?? this.#tunnel?.unwrittenBytes ?? 0;
+    return Math.max(unwrittenBytes, this.#replayBody === undefined ? 0 : this.#replayBytes);
   }
 
   begin(): void {
@@ -158,7 +158,8 @@ export class Exchange implements ClientEvents, UpstreamEvents, EndpointOutcome, 
     this.isGrpc =
       backend.state.protocol.startsWith("h2") &&
       headerValue(head.headers, "content-type")?.startsWith("application/grpc") === true;
-    if (call.mirrors.length > 0) this.#mirrors = call.mirrors.map((mirrored) => this.#startMirror(mirrored, head));
+    if (call.mirrors.length > 0)
+      this.#mirrors = call.mirrors.map((mirrorBackend) => this.#startMirror(mirrorBackend, head));
     this.#attempt();
   }
 
@@ -252,8 +253,9 @@ export class Exchange implements ClientEvents, UpstreamEvents, EndpointOutcome, 
     this.#connecting = undefined;
     if (this.#head === undefined || this.#isFinished) return;
     if (!this.#isReused && this.#endpoint !== undefined) this.#backend?.balancer.recordSuccess(this.#endpoint);
-    const responseMs = this.#route?.responseTimeoutMs;
-    if (responseMs !== undefined) this.#responseDeadlineMs = this.#dependencies.monotonicMs() + responseMs;
+    const responseTimeoutMs = this.#route?.responseTimeoutMs;
+    if (responseTimeoutMs !== undefined)
+      this.#responseDeadlineMs = this.#dependencies.monotonicMs() + responseTimeoutMs;
     const call = connection.request(this.#head, this, this.#request.spellings);
     this.#upstreamRequest = call;
     this.#isBackendFull = false;
@@ -330,12 +332,12 @@ export class Exchange implements ClientEvents, UpstreamEvents, EndpointOutcome, 
   expired(): void {
     if (this.#isFinished) return;
     const isRouteTimeout = this.deadlineMs === this.#requestDeadlineMs || this.deadlineMs === this.#responseDeadlineMs;
-    const wait = this.#waitState;
+    const waitState = this.#waitState;
     const isAttemptTimeout =
       this.deadlineMs === this.#responseDeadlineMs && this.deadlineMs !== this.#requestDeadlineMs;
     if (isAttemptTimeout && idempotentMethods.has(this.#request.method) && this.#retryByPolicy()) return;
-    if (wait !== "connection" || isRouteTimeout) {
-      this.#fail(wait === "requestBody" && !isRouteTimeout ? 408 : 504);
+    if (waitState !== "connection" || isRouteTimeout) {
+      this.#fail(waitState === "requestBody" && !isRouteTimeout ? 408 : 504);
       return;
     }
     this.#connecting?.cancel();

@@ -22,9 +22,9 @@ export type Wait =
   /** Waiting for the client to read the response. The client's connection enforces this timeout. */
   | "clientRead";
 
-const podConnectMs = 2000;
+const podConnectTimeoutMs = 2000;
 /** The connect timeout for backends outside the cluster. It allows for the DNS lookup and internet latency. */
-const externalConnectMs = 10_000;
+const externalConnectTimeoutMs = 10_000;
 
 export function timeoutOf(
   wait: Wait,
@@ -36,7 +36,7 @@ export function timeoutOf(
     case "decision":
       return settings.backendTimeoutMs;
     case "connection":
-      return route?.connectTimeoutMs ?? (isExternal ? externalConnectMs : podConnectMs);
+      return route?.connectTimeoutMs ?? (isExternal ? externalConnectTimeoutMs : podConnectTimeoutMs);
     case "requestBody":
       return settings.bodyTimeoutMs;
     case "backendRead":

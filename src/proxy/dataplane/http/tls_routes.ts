@@ -35,8 +35,8 @@ export function backendFor(
   client: string,
   randomFraction: () => number,
 ): LiveBackend | undefined {
-  const weight = backends.reduce((sum, { state }) => sum + state.weight, 0);
-  const backend = chooseBackend({ backends, totalWeight: weight, canary: undefined }, [], randomFraction);
+  const totalWeight = backends.reduce((sum, { state }) => sum + state.weight, 0);
+  const backend = chooseBackend({ backends, totalWeight, canary: undefined }, [], randomFraction);
   const isAdmitted = (backend?.state.filters ?? []).every(
     (filter) => filter.type === "sources" && new CidrSet(filter.allowed).has(client),
   );

@@ -40,11 +40,11 @@ export function missingRules(saved: string, address?: string): string[] {
   );
   const forwardChain = address === undefined ? undefined : blockingForwardChain(saved);
   const inputRules = address === undefined ? [forwardedRule] : [relayedRule(address), forwardedRule];
-  const wanted = [
+  const desiredRules = [
     ...(inputMayDrop ? inputRules.map((rule) => `INPUT ${rule}`) : []),
     ...(forwardChain === undefined ? [] : [`${forwardChain} ${forwardedRule}`]),
   ];
-  return wanted.filter((rule) => !lines.includes(`-A ${rule}`));
+  return desiredRules.filter((rule) => !lines.includes(`-A ${rule}`));
 }
 
 /** Returns the rules from earlier Wherry versions, which accepted any source. */

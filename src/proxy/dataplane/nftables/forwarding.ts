@@ -106,14 +106,14 @@ export function elementsOf(
   const exposure = exposureOf(listener);
   const elements: Element[] = [];
   const add = (setName: SetName, value = "", elementKey = key) => elements.push({ setName, key: elementKey, value });
-  const services = isNodePort ? "node_services" : "services";
+  const servicesMapName = isNodePort ? "node_services" : "services";
 
   if (sources !== undefined && !isNodePort) {
     add("guarded");
     for (const network of outermostNetworks(sources)) add("sources", "", `${key} . ${network}`);
   }
   if (inside.length === 0 && endpoints.length === 0) {
-    if (isSilent) add(services, "drop");
+    if (isSilent) add(servicesMapName, "drop");
     else if (isNodePort) add("closed_node_ports");
     // A port in the Service CIDR needs no "closed" element, because unmatched traffic to that CIDR is rejected anyway.
     else if (exposure !== "cluster") add("closed");
@@ -125,11 +125,11 @@ export function elementsOf(
     const outsidersPort = portOf("/outsiders");
     if (outsidersPort === undefined) return elements;
     if (endpoints.length > 0) add(isNodePort ? "node_outsiders_relays" : "outsiders_relays", String(outsidersPort));
-    add(services, `goto ${isNodePort ? "node_" : ""}relay`);
+    add(servicesMapName, `goto ${isNodePort ? "node_" : ""}relay`);
     return elements;
   }
   const setPrefix = isNodePort ? "node_" : "";
-  add(services, `goto ${setPrefix}${exposure}`);
+  add(servicesMapName, `goto ${setPrefix}${exposure}`);
   const addEndpoints = (clients: "" | "outsiders_", targets: readonly EndpointAddress[]) => {
     if (targets.length > 0) add(`${setPrefix}${clients}picks`, `goto ${setPrefix}${clients}pick_${targets.length}`);
     const firstIndex = clients === "" ? 0 : externalIndexOffset;
@@ -186,7 +186,7 @@ function outermostNetworks(networks: readonly string[]): string[] {
     const size = 2 ** (32 - Number(bits));
     return { first: Math.floor(value / size) * size, size, bits };
   });
-  const kept = parsed.filter(
+  const outermost = parsed.filter(
     (network, at) =>
       !parsed.some(
         (other, otherAt) =>
@@ -196,5 +196,5 @@ function outermostNetworks(networks: readonly string[]): string[] {
           (other.size > network.size || otherAt < at),
       ),
   );
-  return kept.map(({ first, bits }) => `${formatIpv4(first)}/${bits}`);
+  return outermost.map(({ first, bits }) => `${formatIpv4(first)}/${bits}`);
 }

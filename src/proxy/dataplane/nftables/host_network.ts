@@ -159,25 +159,26 @@ export class LinuxNetwork implements HostNetwork {
     const missing: string[] = [];
     const table = tableName(view.serviceCidr);
     const round = this.#round++;
-    const checkRules = this.#rulesWatcher?.haveChanged() !== false || round % ruleCheckRounds === 0;
-    const hasLegacy = async () => (await hasLegacyTables()) || (hasIpv6(view) && (await hasLegacyTables("ip6")));
-    const checkFirewalls = checkRules || (round % legacyCheckRounds === 0 && (await hasLegacy()));
+    const shouldCheckRules = this.#rulesWatcher?.haveChanged() !== false || round % ruleCheckRounds === 0;
+    const hasLegacyIptables = async () =>
+      (await hasLegacyTables()) || (hasIpv6(view) && (await hasLegacyTables("ip6")));
+    const shouldCheckFirewalls = shouldCheckRules || (round % legacyCheckRounds === 0 && (await hasLegacyIptables()));
     const isTablePresent = () =>
       runOrThrow("nft", ["list", "chain", "ip", table, "refuse_output"]).then(
         (text) => text.includes("jump refuse"),
         () => false,
       );
-    if (checkRules && !(await isTablePresent())) {
+    if (shouldCheckRules && !(await isTablePresent())) {
       missing.push(`nft table ${table}`);
       await this.#replaceTable(view);
     }
-    const lacksIpv6 = checkRules && hasIpv6(view) && !(await hasIpv6Ports(view.serviceCidr));
+    const lacksIpv6 = shouldCheckRules && hasIpv6(view) && !(await hasIpv6Ports(view.serviceCidr));
     if (lacksIpv6 && (await publishIpv6Ports(view.serviceCidr, view.ipv6Ports ?? [])))
       missing.push(`nft table ip6 ${table}`);
     if (!readKernelRoutes().has(`${view.serviceCidr} dev lo`)) {
       missing.push(`route ${view.serviceCidr}`);
       await this.prepare(view.serviceCidr, view.privateAddress);
-    } else if (checkFirewalls) missing.push(...(await addAcceptRules(view.privateAddress, hasIpv6(view))));
+    } else if (shouldCheckFirewalls) missing.push(...(await addAcceptRules(view.privateAddress, hasIpv6(view))));
     return missing;
   }
 

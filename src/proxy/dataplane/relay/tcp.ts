@@ -48,15 +48,15 @@ const keepAliveSweepIntervalMs = 30_000;
 export async function listenTcp(options: TcpListenerOptions): Promise<TcpListener> {
   const { sockets, balancer, budget, clock } = options;
   const relays = new Set<Relay>();
-  let sweep: Timer | undefined;
+  let sweepTimer: Timer | undefined;
   const scheduleSweep = () => {
-    sweep ??= clock.schedule(keepAliveSweepIntervalMs, () => {
-      sweep = undefined;
+    sweepTimer ??= clock.schedule(keepAliveSweepIntervalMs, () => {
+      sweepTimer = undefined;
       for (const relay of relays) relay.keepAlive();
       if (relays.size > 0) scheduleSweep();
     });
   };
-  const listening = await sockets.listen(options.address, options.port, (stream, clientAddress, clientPort) => {
+  const listener = await sockets.listen(options.address, options.port, (stream, clientAddress, clientPort) => {
     const { maxConnections = Number.POSITIVE_INFINITY, proxyProtocol: version } = options.relayOptions?.() ?? {};
     if (budget.open >= budget.limit || relays.size >= maxConnections) {
       budget.refused++;
@@ -84,13 +84,13 @@ export async function listenTcp(options: TcpListenerOptions): Promise<TcpListene
     return relay.clientEvents;
   });
   return {
-    port: listening.port,
+    port: listener.port,
     get connections() {
       return relays.size;
     },
-    stop: () => listening.stop(),
+    stop: () => listener.stop(),
     abort: () => {
-      sweep?.cancel();
+      sweepTimer?.cancel();
       for (const relay of [...relays]) relay.abort();
     },
   };

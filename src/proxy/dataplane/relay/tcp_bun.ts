@@ -27,7 +27,7 @@ class BunStream implements Stream {
     }
     const written = Math.max(0, this.socket.write(chunk));
     if (written >= chunk.length) return true;
-    this.#queue.push(unwritten(chunk, written));
+    this.#queue.push(unwrittenPart(chunk, written));
     return false;
   }
 
@@ -66,7 +66,7 @@ class BunStream implements Stream {
       if (chunk === undefined || this.socket === undefined || this.#isClosed) return;
       const written = Math.max(0, this.socket.write(chunk));
       if (written < chunk.length) {
-        this.#queue[0] = unwritten(chunk, written);
+        this.#queue[0] = unwrittenPart(chunk, written);
         return;
       }
       this.#queue.shift();
@@ -89,7 +89,7 @@ class BunStream implements Stream {
  * Returns the unwritten part of a chunk. A small remainder is copied, so that a slow reader does not keep the entire
  * chunk (up to 512 KiB) in memory.
  */
-function unwritten(chunk: Uint8Array, written: number): Uint8Array {
+function unwrittenPart(chunk: Uint8Array, written: number): Uint8Array {
   return written * 2 > chunk.length ? chunk.slice(written) : chunk.subarray(written);
 }
 
@@ -140,7 +140,7 @@ export const bunTcp: TcpSockets = {
 
   connect(endpoint, outcome) {
     const stream = new BunStream();
-    let settled = false;
+    let isSettled = false;
     Bun.connect<BunStream>({
       hostname: endpoint.address,
       port: endpoint.port,
@@ -150,24 +150,24 @@ export const bunTcp: TcpSockets = {
         ...handlers,
         open(socket) {
           // Bun cannot cancel a connection attempt, so a cancelled attempt is closed here.
-          if (settled) {
+          if (isSettled) {
             socket.terminate();
             return;
           }
-          settled = true;
+          isSettled = true;
           stream.socket = socket;
           stream.events = outcome.opened(stream);
         },
         connectError() {},
       },
     }).catch((error: unknown) => {
-      if (settled) return;
-      settled = true;
+      if (isSettled) return;
+      isSettled = true;
       outcome.failed(error instanceof Error ? error : new Error(String(error)));
     });
     return {
       cancel() {
-        settled = true;
+        isSettled = true;
       },
     };
   },

@@ -16,7 +16,7 @@ export interface ElectionOptions {
 const electionKey = keyOf(internalKeys.election);
 const retryMs = 1000;
 /** A leader that cannot renew its lease steps down this long before the lease can expire. */
-const marginMs = 1000;
+const stepDownMarginMs = 1000;
 
 /**
  * Leader election among the servers that share an etcd. The server that created the election key is the leader until
@@ -166,7 +166,7 @@ class HeldLease {
   #extendDeadline(requestedAtMs: number): void {
     const { clock, ttlSeconds } = this.#options;
     this.#deadline?.cancel();
-    const expiresAtMs = requestedAtMs + ttlSeconds * 1000 - marginMs;
+    const expiresAtMs = requestedAtMs + ttlSeconds * 1000 - stepDownMarginMs;
     this.#deadline = clock.schedule(Math.max(0, expiresAtMs - clock.monotonicMs()), () => this.stopRenewing());
   }
 

@@ -180,7 +180,7 @@ export class EtcdWatches {
       : [...(filter?.noPut ? (["NOPUT"] as const) : []), ...(filter?.noDelete ? (["NODELETE"] as const) : [])];
     // If etcd was compacted to exactly the start revision, it may silently drop that revision's deletions (#18089).
     // Starting one revision earlier makes etcd report the compaction instead.
-    const startsEarly = watcher.wasRequested || previous === true;
+    const startsOneRevisionEarlier = watcher.wasRequested || previous === true;
     watcher.wasRequested = true;
     watcher.id = ++this.#lastId;
     watcher.isCreated = false;
@@ -188,7 +188,7 @@ export class EtcdWatches {
     this.#byId.set(watcher.id, watcher);
     const createRequest: Encodable<typeof watchCreateRequest> = {
       ...range,
-      startRevision: startsEarly ? Math.max(1, watcher.nextRevision - 1) : watcher.nextRevision,
+      startRevision: startsOneRevisionEarlier ? Math.max(1, watcher.nextRevision - 1) : watcher.nextRevision,
       filters,
       prevKv: previous,
       watchId: watcher.id,

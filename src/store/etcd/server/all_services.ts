@@ -10,7 +10,7 @@ import { watchService } from "./watch_service.ts";
 
 /** The handlers of all etcd services for a store, shared by the gRPC server and the JSON gateway. */
 export function etcdServices(store: ClusterStore, clock: Clock): GrpcMethods {
-  const calls: GrpcMethods = new Map([
+  const handlers: GrpcMethods = new Map([
     ...kvService(store),
     ...watchService({ store, clock }),
     ...leaseService(store),
@@ -18,5 +18,5 @@ export function etcdServices(store: ClusterStore, clock: Clock): GrpcMethods {
     ...concurrencyService(store),
     ...healthService(store, clock),
   ]);
-  return withRequireLeader(calls, () => store.status().leaderId !== 0n, clock);
+  return withRequireLeader(handlers, () => store.status().leaderId !== 0n, clock);
 }

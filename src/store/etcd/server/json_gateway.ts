@@ -197,7 +197,7 @@ class StreamOverHttp implements ServerStream {
       hasReceivedMessage = true;
       receiver.message(encodeRequest(method, text));
     };
-    const attempt = (work: () => void) => {
+    const runOrEndStream = (work: () => void) => {
       try {
         if (!this.#isEnded) work();
       } catch (error) {
@@ -209,12 +209,12 @@ class StreamOverHttp implements ServerStream {
     request.on("data", (chunk: Buffer) => {
       if (this.#isEnded) discardedBytes += chunk.length;
       if (discardedBytes > maxDiscardedBytes) request.destroy();
-      attempt(() => {
+      runOrEndStream(() => {
         for (const text of splitter.push(chunk)) deliver(text);
       });
     });
     request.on("end", () =>
-      attempt(() => {
+      runOrEndStream(() => {
         splitter.end();
         // If the method takes a single request, an empty body means an empty request.
         if (!hasReceivedMessage && !method.requestStream) deliver("");

@@ -148,11 +148,11 @@ class TxnResponseBuilder {
 
   constructor(revision: number, results: readonly OperationResult[]) {
     this.#revision = revision;
-    this.#reportedRevision = results.some(hasChanged) ? revision - 1 : revision;
+    this.#reportedRevision = results.some(changesStore) ? revision - 1 : revision;
   }
 
   responseFor(result: OperationResult): messages.ResponseOpInput {
-    if (hasChanged(result) && result.type !== "txn") this.#reportedRevision = this.#revision;
+    if (changesStore(result) && result.type !== "txn") this.#reportedRevision = this.#revision;
     const header = { revision: this.#reportedRevision };
     switch (result.type) {
       case "range":
@@ -169,7 +169,7 @@ class TxnResponseBuilder {
   }
 }
 
-function hasChanged(result: OperationResult): boolean {
+function changesStore(result: OperationResult): boolean {
   switch (result.type) {
     case "range":
       return false;
@@ -178,6 +178,6 @@ function hasChanged(result: OperationResult): boolean {
     case "deleteRange":
       return result.deleted > 0;
     case "txn":
-      return result.results.some(hasChanged);
+      return result.results.some(changesStore);
   }
 }

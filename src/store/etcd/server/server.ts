@@ -19,13 +19,13 @@ export interface EtcdServerOptions {
 
 /** Serves the etcd v3 API over gRPC and JSON on one port. Throws if it cannot listen. */
 export function startEtcdServer({ store, listen, tls, clock, log }: EtcdServerOptions): Promise<GrpcServer> {
-  const calls = etcdServices(store, clock);
+  const handlers = etcdServices(store, clock);
   const shutdownMessage = etcdError("stopped").message;
   return serveGrpc({
     listen,
     tls,
-    methods: calls,
-    http1: jsonGateway({ store, calls, log }),
+    methods: handlers,
+    http1: jsonGateway({ store, calls: handlers, log }),
     shutdownMessage,
     log,
     clock,

@@ -237,9 +237,9 @@ class WatchStream implements StreamReceiver {
     this.#paused.add(clientWatch);
     if (this.#paused.size > 1) return;
     void this.#call.drained().then(() => {
-      const waiting = [...this.#paused];
+      const pausedWatches = [...this.#paused];
       this.#paused.clear();
-      if (!this.#isEnded) for (const pausedWatch of waiting) this.#startStoreWatch(pausedWatch);
+      if (!this.#isEnded) for (const pausedWatch of pausedWatches) this.#startStoreWatch(pausedWatch);
     });
   }
 
@@ -258,8 +258,8 @@ class WatchStream implements StreamReceiver {
       this.#sendFragments(clientWatch, pending, maxBytes);
       return;
     }
-    const head = this.#encodeWithHeader({ watchId: clientWatch.id }, last.revision);
-    this.#call.send(Buffer.concat([head, ...pending.map(({ bytes }) => bytes)]));
+    const encodedHeader = this.#encodeWithHeader({ watchId: clientWatch.id }, last.revision);
+    this.#call.send(Buffer.concat([encodedHeader, ...pending.map(({ bytes }) => bytes)]));
   }
 
   #sendFragments(clientWatch: ClientWatch, pending: readonly EncodedRevision[], maxBytes: number): void {

@@ -34,18 +34,19 @@ const cookieStatuses = [200, 201, 204, 206, 301, 302, 303, 304, 307, 308];
  * headers.
  */
 export function subrequestHeaders(
-  { headers: configured }: AuthSubrequest,
+  { headers: configuredHeaders }: AuthSubrequest,
   variables: RequestVariables,
   certificate: HttpHeaderChange["set"] = [],
 ): string[] {
   const proxyHeaders = new Map(certificate.map(({ name, value }) => [name, value]));
-  for (const { name, value } of [...defaultHeaders, ...configured]) proxyHeaders.set(name, variables.expand(value));
-  const reserved = new Set([...proxyHeaders.keys(), ...clientCertificateHeaders].map(canonicalName));
+  for (const { name, value } of [...defaultHeaders, ...configuredHeaders])
+    proxyHeaders.set(name, variables.expand(value));
+  const reservedNames = new Set([...proxyHeaders.keys(), ...clientCertificateHeaders].map(canonicalName));
   const headers: string[] = [];
   for (let at = 0; at < variables.forwardedHeaders.length; at += 2) {
     const [name = "", value = ""] = variables.forwardedHeaders.slice(at, at + 2);
     const canonical = canonicalName(name);
-    if (!reserved.has(canonical) && !proxyOnlyHeaderPattern.test(canonical)) headers.push(name, value);
+    if (!reservedNames.has(canonical) && !proxyOnlyHeaderPattern.test(canonical)) headers.push(name, value);
   }
   for (const [name, value] of proxyHeaders)
     if (name !== "host" && value !== "" && isValidField(name, value)) headers.push(name, value);
@@ -76,14 +77,17 @@ export function verdictOf(
       status === 401 ? headersNamed("www-authenticate", headerValues(headers, "www-authenticate")) : [];
     return denied(status, [...challenges, ...setCookies]);
   }
-  const identity = subrequest.responseHeaders
+  const identityHeaders = subrequest.responseHeaders
     .map((name) => ({ name, value: decodeHeaderValue(headerValues(headers, name).join(", ")) }))
     .filter(({ value }) => value !== "");
   // Pass on the request ID, so that the backend and the authentication service log the same ID.
   const requestIdHeaders = subrequest.responseHeaders.includes("x-request-id")
     ? []
     : [{ name: "x-request-id", value: variables.get("req_id") }];
-  const requestChange = { ...stripIdentityHeaders(subrequest, request), set: [...identity, ...requestIdHeaders] };
+  const requestChange = {
+    ...stripIdentityHeaders(subrequest, request),
+    set: [...identityHeaders, ...requestIdHeaders],
+  };
   if (cookies.length === 0) return { requestChange };
   const add = cookies.map((cookie) => ({ name: "set-cookie", value: decodeHeaderValue(cookie) }));
   return {

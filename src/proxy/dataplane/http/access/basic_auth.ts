@@ -9,7 +9,7 @@ import { FairQueue } from "./fair_queue.ts";
 import { matchesHash } from "./htpasswd.ts";
 import { type AccessRequest, type AccessVerdict, denied, headerValues } from "./verdict.ts";
 
-const maxCached = 1000;
+const maxCachedPasswords = 1000;
 const queueLimits = { total: 256, perClient: 16, maxWaitMs: 10_000 };
 const allowVerdict: AccessVerdict = { requestChange: { remove: ["authorization"] } };
 
@@ -68,7 +68,7 @@ export class Passwords {
 
   #cacheVerified(cacheKey: string): void {
     const [oldest = ""] = this.#verifiedPasswords;
-    if (this.#verifiedPasswords.size >= maxCached) this.#verifiedPasswords.delete(oldest);
+    if (this.#verifiedPasswords.size >= maxCachedPasswords) this.#verifiedPasswords.delete(oldest);
     this.#verifiedPasswords.add(cacheKey);
   }
 

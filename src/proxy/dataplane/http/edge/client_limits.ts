@@ -98,7 +98,7 @@ export class ClientLimits {
 }
 
 function withMostBufferedBytes<T extends { readonly bufferedBytes: number }>(items: Iterable<T>): T | undefined {
-  let found: T | undefined;
-  for (const item of items) if (item.bufferedBytes > (found?.bufferedBytes ?? 0)) found = item;
-  return found;
+  let largest: T | undefined;
+  for (const item of items) if (item.bufferedBytes > (largest?.bufferedBytes ?? 0)) largest = item;
+  return largest;
 }

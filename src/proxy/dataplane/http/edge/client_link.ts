@@ -77,8 +77,8 @@ export class ClientLink implements StreamEvents, CheckedConnection, BufferHolder
   start(mayHavePreamble: boolean): void {
     const { edge, wire } = this;
     const { address } = this.#peer;
-    const sendsHeader = mayHavePreamble && edge.proxyProtocolFrom.has(address);
-    if (edge.budget.open < edge.budget.limit) this.#admit(sendsHeader ? undefined : address);
+    const sendsProxyHeader = mayHavePreamble && edge.proxyProtocolFrom.has(address);
+    if (edge.budget.open < edge.budget.limit) this.#admit(sendsProxyHeader ? undefined : address);
     if (this.#usage === undefined) {
       edge.budget.refused++;
       this.#owner.linkClosed(this);
@@ -89,7 +89,7 @@ export class ClientLink implements StreamEvents, CheckedConnection, BufferHolder
     edge.watch(this);
     wire.events = this;
     wire.whenClosed = () => this.#release();
-    if (sendsHeader) this.#partialProxyHeader = empty;
+    if (sendsProxyHeader) this.#partialProxyHeader = empty;
     else this.#open(empty);
   }
 

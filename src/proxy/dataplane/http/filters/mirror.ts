@@ -68,18 +68,18 @@ export class Mirror implements UpstreamEvents, EndpointOutcome, Expiring {
   }
 
   upstreamWritable(): void {
-    const call = this.#upstreamRequest;
-    if (call === undefined) return;
+    const upstreamRequest = this.#upstreamRequest;
+    if (upstreamRequest === undefined) return;
     this.#isPaused = false;
     while (this.#bufferedChunks.length > 0 && !this.#isPaused) {
       const part = this.#bufferedChunks.shift();
       if (part === undefined) break;
       this.#bufferedBytes -= part.length;
-      this.#isPaused = !call.send(part, 0, part.length);
+      this.#isPaused = !upstreamRequest.send(part, 0, part.length);
     }
     if (this.#bufferedChunks.length > 0 || !this.#isEndPending) return;
     this.#isEndPending = false;
-    call.finish(undefined);
+    upstreamRequest.finish(undefined);
   }
 
   /**

@@ -10,19 +10,19 @@ const defaultPorts: Readonly<Record<string, number>> = { http: 80, https: 443 };
 
 /** Builds the response of a redirect filter. The port is omitted if it is the scheme's default. */
 export function redirectResponse(
-  to: Redirect,
+  redirect: Redirect,
   request: ClientRequest,
   publicListener: PublicListener,
   match: Match<unknown>,
 ): LocalResponse {
-  const scheme = to.scheme ?? (publicListener.isSecure ? "https" : "http");
+  const scheme = redirect.scheme ?? (publicListener.isSecure ? "https" : "http");
   // If the scheme changes, the port defaults to that scheme's default port.
-  const port = to.port ?? (to.scheme === undefined ? publicListener.port : defaultPorts[scheme]);
+  const port = redirect.port ?? (redirect.scheme === undefined ? publicListener.port : defaultPorts[scheme]);
   const portSuffix = port === defaultPorts[scheme] ? "" : `:${port}`;
-  const target = to.path === undefined ? request.target : rewriteTarget(to.path, request.target, match);
+  const target = redirect.path === undefined ? request.target : rewriteTarget(redirect.path, request.target, match);
   return {
-    status: to.status,
-    headers: ["location", `${scheme}://${to.host ?? request.host}${portSuffix}${target}`],
+    status: redirect.status,
+    headers: ["location", `${scheme}://${redirect.host ?? request.host}${portSuffix}${target}`],
     body: "",
   };
 }

@@ -68,14 +68,14 @@ export class HeadReader {
    * arrives byte by byte is not copied for each byte.
    */
   #append(bytes: Uint8Array): Buffer {
-    const needed = this.#partialHeadBytes + bytes.length;
-    if (needed > this.#buffer.length) {
-      const larger = Buffer.allocUnsafeSlow(Math.min(maxHeadBytes, Math.max(256, needed * 2)));
-      this.#buffer.copy(larger, 0, 0, this.#partialHeadBytes);
-      this.#buffer = larger;
+    const requiredBytes = this.#partialHeadBytes + bytes.length;
+    if (requiredBytes > this.#buffer.length) {
+      const largerBuffer = Buffer.allocUnsafeSlow(Math.min(maxHeadBytes, Math.max(256, requiredBytes * 2)));
+      this.#buffer.copy(largerBuffer, 0, 0, this.#partialHeadBytes);
+      this.#buffer = largerBuffer;
     }
     this.#buffer.set(bytes, this.#partialHeadBytes);
-    this.#partialHeadBytes = needed;
-    return this.#buffer.subarray(0, needed);
+    this.#partialHeadBytes = requiredBytes;
+    return this.#buffer.subarray(0, requiredBytes);
   }
 }

@@ -88,8 +88,8 @@ const balancerKey = ({ protocol, key, tls }: HttpBackend) => `${protocol} ${key}
 
 /** The backends that filters call: mirrors and authentication services. */
 export function filterBackends({ filters = [], backends }: HttpRoute): HttpBackend[] {
-  const all = [...filters, ...backends.flatMap((backend) => backend.filters ?? [])];
-  return all.flatMap((filter) => ("backend" in filter ? [filter.backend] : []));
+  const allFilters = [...filters, ...backends.flatMap((backend) => backend.filters ?? [])];
+  return allFilters.flatMap((filter) => ("backend" in filter ? [filter.backend] : []));
 }
 
 /** Chooses the canary, or a backend by weight. `randomFraction` returns a random number in [0, 1). */
@@ -101,10 +101,10 @@ export function chooseBackend(
   const first = backends[0];
   if (first !== undefined && canary?.shouldReceive(headers, first, randomFraction)) return canary.backend;
   if (backends.length < 2) return first;
-  let at = randomFraction() * totalWeight;
+  let remainingWeight = randomFraction() * totalWeight;
   for (const backend of backends) {
-    at -= backend.state.weight;
-    if (at < 0) return backend;
+    remainingWeight -= backend.state.weight;
+    if (remainingWeight < 0) return backend;
   }
   return backends.at(-1);
 }

@@ -53,11 +53,11 @@ export function pathReadings(rawPath: string): Iterable<string> | undefined {
 function withoutDotSegments(path: string): string {
   if (!path.includes("/.")) return path;
   const segments = path.split("/").slice(1);
-  const kept: string[] = [];
+  const keptSegments: string[] = [];
   for (const segment of segments) {
-    if (segment === "..") kept.pop();
-    else if (segment !== ".") kept.push(segment);
+    if (segment === "..") keptSegments.pop();
+    else if (segment !== ".") keptSegments.push(segment);
   }
-  if (segments.at(-1) === "." || segments.at(-1) === "..") kept.push("");
-  return `/${kept.join("/")}`;
+  if (segments.at(-1) === "." || segments.at(-1) === "..") keptSegments.push("");
+  return `/${keptSegments.join("/")}`;
 }

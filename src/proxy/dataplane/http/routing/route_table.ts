@@ -113,10 +113,10 @@ function firstMatch<T>(
     if (captures === undefined) continue;
     if (captures === "tooLong") return captures;
     if (conditions.length > 0 && !conditions.every((condition) => condition(request))) continue;
-    const hiddenMatch = shadowedEntries.length === 0 ? "none" : firstMatch(shadowedEntries, path, request);
-    if (hiddenMatch === "none") return { route, data, path, captures };
-    if (hiddenMatch === "tooLong") return hiddenMatch;
-    return { route, data, path, captures, alsoGuardedBy: [hiddenMatch, ...(hiddenMatch.alsoGuardedBy ?? [])] };
+    const shadowedMatch = shadowedEntries.length === 0 ? "none" : firstMatch(shadowedEntries, path, request);
+    if (shadowedMatch === "none") return { route, data, path, captures };
+    if (shadowedMatch === "tooLong") return shadowedMatch;
+    return { route, data, path, captures, alsoGuardedBy: [shadowedMatch, ...(shadowedMatch.alsoGuardedBy ?? [])] };
   }
   return "none";
 }
@@ -148,8 +148,8 @@ function recordShadowedRoutes<T>(entries: readonly Entry<T>[]): void {
   for (const [at, { route, shadowedEntries }] of entries.entries()) {
     const literal = literals[at] ?? "";
     if (literal === route.path.value) continue;
-    const isHidden = (otherIndex: number) =>
+    const isShadowed = (otherIndex: number) =>
       otherIndex > at && (literals[otherIndex]?.length ?? 0) > Math.max(1, literal.length);
-    shadowedEntries.push(...entries.filter((_, otherIndex) => isHidden(otherIndex)));
+    shadowedEntries.push(...entries.filter((_, otherIndex) => isShadowed(otherIndex)));
   }
 }

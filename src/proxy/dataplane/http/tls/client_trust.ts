@@ -57,10 +57,10 @@ export class ClientTrusts {
     const isRequired =
       verifiers.length === 1 &&
       filtersByRoute.every((routeFilters) => routeFilters.some(({ inHandshake }) => inHandshake));
-    const required = isRequired ? filters.find(({ inHandshake }) => inHandshake) : undefined;
-    const trustKey = `${verifiers.map(({ verifier }) => verifier.id)} ${required?.depth}`;
+    const requiredCa = isRequired ? filters.find(({ inHandshake }) => inHandshake) : undefined;
+    const trustKey = `${verifiers.map(({ verifier }) => verifier.id)} ${requiredCa?.depth}`;
     const trust =
-      this.#trustsByKey.get(trustKey) ?? previous.#trustsByKey.get(trustKey) ?? sharedTrust(verifiers, required);
+      this.#trustsByKey.get(trustKey) ?? previous.#trustsByKey.get(trustKey) ?? sharedTrust(verifiers, requiredCa);
     this.#trustsByKey.set(trustKey, trust);
     return trust;
   }
@@ -78,12 +78,12 @@ export class ClientTrusts {
   }
 }
 
-function sharedTrust(verifiers: readonly FilterVerifier[], required: ClientCa | undefined): ClientTrust {
+function sharedTrust(verifiers: readonly FilterVerifier[], requiredCa: ClientCa | undefined): ClientTrust {
   const cas = [...new Set(verifiers.map(({ verifier }) => verifier.ca))];
   const bytes = cas.reduce((sum, ca) => sum + ca.length, 0);
   return {
     advertisedCas: bytes <= maxAdvertisedBytes ? cas.join("") : "",
-    required,
+    required: requiredCa,
     verify: (chain, { ca, crl, depth }) =>
       verifiers.find((entry) => entry.ca === ca && entry.crl === crl)?.verifier.verify(chain, depth) ?? notRequested,
   };

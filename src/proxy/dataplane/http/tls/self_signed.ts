@@ -12,10 +12,12 @@ type Der = Buffer;
 function der(tag: number, ...parts: readonly Uint8Array[]): Der {
   const content = Buffer.concat(parts);
   const { length } = content;
-  const size = length < 128 ? [length] : length < 256 ? [0x81, length] : [0x82, length >> 8, length & 255];
-  return Buffer.concat([Buffer.from([tag, ...size]), content]);
+  const lengthBytes = length < 128 ? [length] : length < 256 ? [0x81, length] : [0x82, length >> 8, length & 255];
+  return Buffer.concat([Buffer.from([tag, ...lengthBytes]), content]);
 }
-const [sequence, set, oid, utf8, integer, bits, octets, time] = [0x30, 0x31, 0x06, 0x0c, 0x02, 0x03, 0x04, 0x18];
+const [sequence, set, oid, utf8, integer, bitString, octetString, generalizedTime] = [
+  0x30, 0x31, 0x06, 0x0c, 0x02, 0x03, 0x04, 0x18,
+];
 const hex = (digits: string) => Buffer.from(digits, "hex");
 
 const ecdsaWithSha256 = der(sequence, der(oid, hex("2a8648ce3d040302")));
@@ -37,13 +39,13 @@ export function createSelfSigned(name: string, nowMs: number): KeyPair {
     der(integer, Buffer.concat([Buffer.from([1]), randomBytes(15)])),
     ecdsaWithSha256,
     subject,
-    der(sequence, der(time, timeText(nowMs - dayMs)), der(time, timeText(nowMs + 3650 * dayMs))),
+    der(sequence, der(generalizedTime, timeText(nowMs - dayMs)), der(generalizedTime, timeText(nowMs + 3650 * dayMs))),
     subject,
     publicKey.export({ type: "spki", format: "der" }),
-    der(0xa3, der(sequence, der(sequence, der(oid, subjectAltNameOid), der(octets, names)))),
+    der(0xa3, der(sequence, der(sequence, der(oid, subjectAltNameOid), der(octetString, names)))),
   );
   const signature = sign("sha256", body, privateKey);
-  const certificate = der(sequence, body, ecdsaWithSha256, der(bits, Buffer.from([0]), signature));
+  const certificate = der(sequence, body, ecdsaWithSha256, der(bitString, Buffer.from([0]), signature));
   const lines = certificate.toString("base64").replace(/.{64}/g, "$&\n").trimEnd();
   return {
     certificate: `-----BEGIN CERTIFICATE-----\n${lines}\n-----END CERTIFICATE-----\n`,

@@ -306,9 +306,9 @@ const maxChainLength = 10;
 /** The client's certificate followed by its unverified issuers. Empty if the client sent no certificate. */
 function peerChainOf(socket: Socket<BunWire>): X509Certificate[] {
   // Safe cast: Bun's types omit the parameter.
-  const detailed = socket as { getPeerCertificate(isAbbreviated: boolean): Partial<DetailedPeerCertificate> | null };
+  const tlsSocket = socket as { getPeerCertificate(isAbbreviated: boolean): Partial<DetailedPeerCertificate> | null };
   const chain: X509Certificate[] = [];
-  let entry = detailed.getPeerCertificate(false);
+  let entry = tlsSocket.getPeerCertificate(false);
   while (entry?.raw !== undefined && chain.length < maxChainLength) {
     chain.push(new X509Certificate(entry.raw));
     entry = entry.issuerCertificate === entry ? null : (entry.issuerCertificate ?? null);
@@ -344,16 +344,16 @@ function serverTls(tlsHost: (serverName: string) => TlsHost) {
     handshake(socket: Socket<BunWire>, succeeded: boolean) {
       const { data: wire } = socket;
       const { tls } = wire;
-      const secured = tls?.onSecured;
+      const onSecured = tls?.onSecured;
       if (!succeeded || tls === undefined) return void socket.terminate();
-      if (secured === undefined) return;
+      if (onSecured === undefined) return;
       delete tls.onSecured;
       wire.protocol = socket.alpnProtocol || "";
       dispatch(wire, () => {
         if (tls.trust !== undefined) tls.chain = peerChainOf(socket);
-        const required = tls.trust?.required;
-        if (required !== undefined && wire.peerCertificate(required).status !== "verified") wire.reset();
-        else secured();
+        const requiredCa = tls.trust?.required;
+        if (requiredCa !== undefined && wire.peerCertificate(requiredCa).status !== "verified") wire.reset();
+        else onSecured();
       });
     },
   };
@@ -384,8 +384,8 @@ export const bunWires: SocketProvider = {
     const libc = await loadLibc().catch(() => undefined);
     const tlsConfig = tlsHost && serverTls(tlsHost);
     const upgrade = (wire: BunWire, initialData: Uint8Array, offersHttp: boolean) => {
-      const plain: Socket<BunWire | undefined> = wire.socket;
-      plain.data = undefined;
+      const plainSocket: Socket<BunWire | undefined> = wire.socket;
+      plainSocket.data = undefined;
       const tls = offersHttp ? tlsConfig?.tls : tlsConfig?.withoutAlpn;
       const options = {
         tls,
@@ -395,7 +395,7 @@ export const bunWires: SocketProvider = {
         ...(initialData.length > 0 ? { initialData } : {}),
       };
       // Safe cast: Bun accepts `isServer` and `initialData`, which its own node:tls passes too.
-      const [raw, encrypted] = plain.upgradeTLS(options as TLSUpgradeOptions<BunWire>);
+      const [raw, encrypted] = plainSocket.upgradeTLS(options as TLSUpgradeOptions<BunWire>);
       (raw as Socket<BunWire | undefined>).data = undefined;
       wire.socket = encrypted;
       encrypted.timeout(0);

@@ -91,11 +91,12 @@ export class Endpoint implements EndpointAddress, Http1EndpointOwner {
   /** Returns a pooled connection, if there is a suitable one. */
   takePooledConnection(canResend: boolean): EndpointConnection | undefined {
     if (this.#isHttp2) return this.#takeHttp2();
-    const last = this.#idleConnections.at(-1);
-    if (last === undefined) return undefined;
-    if (!canResend && this.#options.clock.monotonicMs() - last.idleSinceMs > maxIdleWithoutRetryMs) return undefined;
+    const newestIdle = this.#idleConnections.at(-1);
+    if (newestIdle === undefined) return undefined;
+    if (!canResend && this.#options.clock.monotonicMs() - newestIdle.idleSinceMs > maxIdleWithoutRetryMs)
+      return undefined;
     this.#idleConnections.pop();
-    return last;
+    return newestIdle;
   }
 
   /** Whether the endpoint may have an open connection to an address that a NetworkPolicy now restricts. */
@@ -172,23 +173,23 @@ export class Endpoint implements EndpointAddress, Http1EndpointOwner {
 
   /** Opens one HTTP/2 connection for all requests that arrive while it is being established. */
   #connectHttp2(outcome: EndpointOutcome): { cancel(): void } {
-    const waiting = this.#http2Waiters ?? [];
-    waiting.push(outcome);
+    const waiters = this.#http2Waiters ?? [];
+    waiters.push(outcome);
     const cancel = () => {
-      const at = waiting.indexOf(outcome);
-      if (at >= 0) waiting.splice(at, 1);
+      const at = waiters.indexOf(outcome);
+      if (at >= 0) waiters.splice(at, 1);
       // Cancel the connection attempt once no request is waiting for it. Otherwise a stalled handshake would block
       // every later request.
-      if (waiting.length > 0 || this.#http2Waiters !== waiting) return;
+      if (waiters.length > 0 || this.#http2Waiters !== waiters) return;
       this.#http2Waiters = undefined;
       this.#http2Attempt?.cancel();
     };
     if (this.#http2Waiters !== undefined) return { cancel };
-    this.#http2Waiters = waiting;
+    this.#http2Waiters = waiters;
     const { clock, wires } = this.#options;
     const settle = (notify: (outcome: EndpointOutcome) => void) => {
       this.#http2Waiters = undefined;
-      for (const waiter of waiting.splice(0)) notify(waiter);
+      for (const waiter of waiters.splice(0)) notify(waiter);
     };
     this.#http2Attempt = this.open({
       opened: (wire) => {

@@ -101,19 +101,19 @@ export class EventLoop implements Clock {
       if (this.#serials[fd] === events[at + dataOffset + 1]) this.#watchers[fd]?.handleEvents(events[at] ?? 0);
     }
     if (this.#deferredWork.length > 0) {
-      const due = this.#deferredWork;
+      const dueWork = this.#deferredWork;
       this.#deferredWork = [];
-      for (const work of due) work();
+      for (const work of dueWork) work();
     }
     this.#fireTimers();
     return count > 0;
   }
 
   #msUntilNextTimer(): number {
-    let firstMs = Number.POSITIVE_INFINITY;
+    let earliestDeadlineMs = Number.POSITIVE_INFINITY;
     for (const timers of this.#timers.values())
-      firstMs = Math.min(firstMs, timers.values().next().value?.atMs ?? firstMs);
-    return Math.max(0, Math.ceil(firstMs - this.monotonicMs()));
+      earliestDeadlineMs = Math.min(earliestDeadlineMs, timers.values().next().value?.atMs ?? earliestDeadlineMs);
+    return Math.max(0, Math.ceil(earliestDeadlineMs - this.monotonicMs()));
   }
 
   #fireTimers(): void {

@@ -125,8 +125,9 @@ class ConnectAttempt implements Watcher {
       // Delay the handshake's final ACK. Most clients have sent data by the time the endpoint accepts, so the ACK can
       // go with that data and save a packet.
       setQuickAck(fd, false);
-      const hasBegun = system.connect(fd, sockaddrOf(endpoint), sockaddr.length) === 0 || errno() === abi.EINPROGRESS;
-      if (hasBegun && loop.watch(fd, this)) return;
+      const isConnecting =
+        system.connect(fd, sockaddrOf(endpoint), sockaddr.length) === 0 || errno() === abi.EINPROGRESS;
+      if (isConnecting && loop.watch(fd, this)) return;
     }
     const error = lastError(`connect to ${endpoint.address}:${endpoint.port}`);
     loop.defer(() => this.#fail(error));

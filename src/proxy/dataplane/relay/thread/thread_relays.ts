@@ -79,8 +79,8 @@ export class ThreadRelays implements TcpRelays {
     return {
       port: await this.#request({ type: "open", relay, bind, targets }),
       setTargets: async (next) => {
-        const agoMs = await this.#request({ type: "setTargets", relay, targets: next });
-        return this.#clock.monotonicMs() - agoMs;
+        const msSinceLastPick = await this.#request({ type: "setTargets", relay, targets: next });
+        return this.#clock.monotonicMs() - msSinceLastPick;
       },
       stop: () => this.#requestIgnoringErrors({ type: "stop", relay }),
     };
