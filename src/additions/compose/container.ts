@@ -11,7 +11,7 @@ import { cpuQuantity, seconds, sizeQuantity } from "./units.ts";
 
 type Fields = Readonly<Record<string, unknown>>;
 
-/** An object with this one field if the value is set, or else an empty object. */
+/** Returns `{ [key]: value }`, or an empty object if the value is undefined or an empty list. */
 export function fieldIfSet(key: string, value: unknown): Fields {
   const isUnset = value === undefined || (Array.isArray(value) && value.length === 0);
   return isUnset ? {} : { [key]: value };
@@ -114,6 +114,7 @@ function containerPorts({ ports = [] }: ServiceSpec, hostPorts: readonly PortSpe
   ];
 }
 
+/** Gives `containerPort` the name `imagePortName`, so that a Service can target the port by name. */
 function withNamedPort(ports: Fields[], containerPort: number | undefined): Fields[] {
   if (containerPort === undefined) return ports;
   const listed = ports.find((port) => port.containerPort === containerPort && port.protocol === "TCP");

@@ -18,7 +18,8 @@ export interface DockerfileApp extends DomainOptions {
 }
 
 /**
- * The project has no volumes of its own, because nodes keep the data under an image's VOLUME for every Compose service.
+ * Builds the project. It declares no volumes, because nodes already persist the data under each VOLUME of a Compose
+ * service's image.
  */
 export function dockerfileProject(app: DockerfileApp): Project {
   const name = normalisedProjectName(app.name);
@@ -46,8 +47,9 @@ export function dockerfileProject(app: DockerfileApp): Project {
 }
 
 /**
- * Returns the image's TCP ports. The image also has the ports of its base image, on which the app may not listen, so
- * the ports that the Dockerfile itself mentions take precedence. They are also the estimate until the image is built.
+ * Returns the image's TCP ports. Ports that the Dockerfile itself exposes take precedence, because the app may not
+ * listen on ports that are inherited from the base image. If the image is not built yet, returns the Dockerfile's
+ * ports.
  */
 function exposedPorts({ dockerfile, images }: DockerfileApp): number[] {
   const mentioned = (dockerfile.text.match(/^[ \t]*EXPOSE[ \t].*/gim) ?? [])

@@ -51,8 +51,8 @@ function declaredTcpPorts({ ports = [], expose = [] }: ServiceSpec): number[] {
 }
 
 /**
- * Returns the only service that can be meant. A wrong guess could publish an admin tool, or bypass the project's own
- * proxy, so the user must choose if there are several candidates.
+ * Returns the service that serves HTTP, for a domain that names no service. Throws if there are several candidates,
+ * because a wrong guess could publish an admin tool or bypass the project's own proxy.
  */
 function webService(specs: Services["specs"], host: string): string {
   const databasePorts = [3306, 5432, 6379, 27017];
@@ -71,7 +71,10 @@ function webService(specs: Services["specs"], host: string): string {
   );
 }
 
-/** Returns undefined if the image is not known here. The node then reports the image's port. */
+/**
+ * Chooses the domain's port. Returns undefined if the service declares no port and its image's ports are not known yet.
+ * In that case, the node that runs the pod reports the port that the image exposes.
+ */
 function defaultPort({ builtImages, note }: Services, service: string, spec: ServiceSpec): number | undefined {
   const declared = declaredTcpPorts(spec);
   const imagePorts = builtImages.get(service)?.ports?.flatMap(({ port, protocol }) => (protocol === "TCP" ? port : []));

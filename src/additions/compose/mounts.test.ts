@@ -14,6 +14,7 @@ interface Host {
   readonly large?: Readonly<Record<string, "file" | "directory">>;
   readonly environment?: Readonly<Record<string, string>>;
   readonly profiles?: readonly string[];
+  /** Modifies the project before it is converted. */
   readonly change?: (project: Project) => Project;
 }
 

@@ -50,9 +50,9 @@ export type Mount = z.infer<typeof Mount>;
 
 /** Information about a service that cannot be derived from the converted objects. */
 export interface ServiceInfo {
-  /** The name of its container. */
+  /** The name of the service's container. */
   readonly name: string;
-  /** The Deployment, DaemonSet or Job that runs it. */
+  /** The name of the Deployment, DaemonSet or Job that runs the service. */
   readonly workload: string;
   /** All mounts except tmpfs mounts, devices and system paths such as /etc/localtime. */
   readonly mounts: readonly Mount[];
@@ -63,7 +63,7 @@ export interface ServiceInfo {
   readonly variables: Readonly<Record<string, boolean>>;
   /** The variables that get a value from an `env_file`. Undefined if the service has no `env_file`. */
   readonly fromEnvFiles?: readonly string[] | undefined;
-  /** The VOLUME paths of the image. They are known only if the cluster has built it. */
+  /** The VOLUME paths of the image. They are known only if the cluster has built the image. */
   readonly imageVolumes?: readonly string[] | undefined;
   /** `deploy.update_config.order`, if the file sets it. */
   readonly updateOrder?: string | undefined;

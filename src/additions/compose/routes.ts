@@ -17,7 +17,7 @@ export interface Route {
   readonly tls: TlsMode | undefined;
   /** Why the route cannot become an Ingress. */
   readonly obstacle: string | undefined;
-  /** True if the pod names `port`. See `namedDomainPort`. */
+  /** True if the Service targets `port` by name instead of by number. See `namedDomainPort`. */
   readonly isPortNamed?: boolean;
 }
 
@@ -138,12 +138,13 @@ function routesInFile(context: Context, service: string, spec: ServiceSpec): Rou
 }
 
 /**
- * Returns the domain's port if the container must give it the name `imagePortName`. Each pod then receives requests on
- * its own port, so the old version keeps serving while a version with another port starts, or fails to start.
+ * Returns the port of the user's domain (`--host`) if the Service should target that port by name (`imagePortName`). A
+ * named port is resolved for each pod. So if a new version changes the port number, the old pods keep serving while the
+ * new pods start, or fail to start.
  */
 export function namedDomainPort(context: Context, service: string, spec: ServiceSpec): number | undefined {
   if (context.domain?.service !== service || spec.network_mode !== undefined) return undefined;
-  // A route without a port needs that name for the image's lowest port.
+  // If a route in the file has no port, `imagePortName` is already in use for the image's lowest port.
   return routesInFile(context, service, spec).some(targetsPortByName) ? undefined : context.domain.port;
 }
 

@@ -36,7 +36,10 @@ export function serviceBuilds({ project, specs }: Pick<Context, "project" | "spe
   });
 }
 
-/** An unusable secret is not an error yet, because a deploy that builds nothing does not need it. */
+/**
+ * Resolves a build secret. If the secret is unusable, returns the problem instead of throwing, because a deploy that
+ * builds nothing does not need the secret.
+ */
 function buildSecret(project: Project, name: string, id: string): BuildSecret {
   const { file, environment: variable } = project.secrets[name] ?? {};
   if (typeof file === "string") return { id, file };
@@ -49,7 +52,10 @@ function buildSecret(project: Project, name: string, id: string): BuildSecret {
 export const shortImageName = (image: string): string =>
   image.replace(/^docker\.io\/(library\/)?/, "").replace(/:latest$/, "");
 
-/** Returns the built image of each service. A service without `build` can name the tag that another service builds. */
+/**
+ * Returns the built image of each service. A service without `build` also gets a built image if its `image` is the tag
+ * that another service builds.
+ */
 export function assignBuiltImages(
   { project, specs }: Pick<Context, "project" | "specs">,
   images: BuiltImages,

@@ -45,7 +45,10 @@ export function toLongSyntax(service: Tree, where: string, resolve: (path: strin
 /** Whether a build context is a path, and not a URL, an image or another service. */
 export const isLocalContext = (source: string): boolean => !/^([\w+-]+:\/\/|git@|service:)/.test(source);
 
-/** The context gets no default here, because that would replace the context of an earlier file in the merge. */
+/**
+ * Converts a `build` section. A missing `context` gets no default here, because the default would override the context
+ * from an earlier file when the files are merged.
+ */
 function parseBuild(section: Tree, where: string, resolve: (path: string) => string): Tree {
   const build = Object.fromEntries(Object.entries(section).filter(([, value]) => value !== null));
   const resolveContext = (source: unknown) => (isLocalContext(String(source)) ? resolve(String(source)) : source);

@@ -12,7 +12,9 @@ const wellKnownPorts: readonly (readonly [RegExp, readonly number[]])[] = [
   [/\bnats\b/, [4222]],
 ];
 
-/** The container may not listen on these ports, because a client such as postgres-exporter also matches. */
+/**
+ * Guesses ports from the image's name. The guess can be wrong, because a client such as postgres-exporter also matches.
+ */
 export function portsGuessedFrom(image = ""): number[] {
   const name = image.replace(/^.*\//, "").replace(/[:@].*$/, "");
   return wellKnownPorts.flatMap(([pattern, ports]) => (pattern.test(name) ? ports : []));

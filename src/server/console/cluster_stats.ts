@@ -22,6 +22,7 @@ export interface ClusterStatsOptions extends Pick<Env, "clock" | "pki"> {
 }
 
 const NodeForecastResponse = z.object({
+  /** How long the node has been collecting samples, up to a day. */
   watchedMinutes: z.number(),
   disks: z.array(
     z.object({
@@ -33,7 +34,9 @@ const NodeForecastResponse = z.object({
       growthBytesPerDay: z.number().optional(),
     }),
   ),
+  /** The bytes that the Wherry process wrote to disk. */
   ownWrittenBytes: z.number(),
+  /** The bytes that the whole host wrote to disk. */
   machineWrittenBytes: z.number(),
   revision: z.number(),
   nowMs: z.number(),

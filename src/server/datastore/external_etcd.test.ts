@@ -83,7 +83,7 @@ test("later servers adopt the CA and the admin token of the first one", async ()
   await openAs(configOf("a"));
   await openAs(configOf("b"));
   for (const name of ["ca.crt", "ca.key", "admin.token"]) expect(pkiFile("b", name)).toBe(pkiFile("a", name));
-  // The first server also keeps them after a restart.
+  // The first server also keeps its CA after a restart.
   const before = pkiFile("a", "ca.crt");
   await openAs(configOf("a"));
   expect(pkiFile("a", "ca.crt")).toBe(before);

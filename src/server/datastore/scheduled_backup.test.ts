@@ -23,6 +23,7 @@ interface BackupOverrides extends Partial<BackupSchedule> {
   readonly cluster?: number;
   /** The store's cluster ID, which changes when the cluster is restored. */
   readonly incarnation?: string;
+  /** Whether the schedule changes while the backup is running. */
   readonly isChangedMeanwhile?: boolean;
 }
 

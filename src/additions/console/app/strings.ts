@@ -1,4 +1,4 @@
-/** All of the console's UI strings. */
+/** The console's shared UI strings. Most lazily loaded pages also have their own strings file. */
 const count = (number: number, thing: string) => `${number} ${thing}${number === 1 ? "" : "s"}`;
 
 export const strings = {

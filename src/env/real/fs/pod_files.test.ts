@@ -105,7 +105,7 @@ test("unmount removes an empty mount point, but never a directory with data (nee
  */
 async function withVolume(body: (paths: { volume: string; pod: string; target: string }) => Promise<void>) {
   const top = mkdtempSync(join(tmpdir(), "wherry-pod-files-"));
-  // Shared, like the root file system under systemd.
+  // Use shared mount propagation, as systemd does for the root file system.
   expect(spawnSync("mount", ["-t", "tmpfs", "--make-shared", "tmpfs", top]).status).toBe(0);
   const [volume, pod] = [join(top, "volume"), join(top, "link", "pod")];
   for (const path of [join(volume, "sub"), join(top, "data", "pod")]) mkdirSync(path, { recursive: true });

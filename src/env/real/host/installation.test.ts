@@ -58,7 +58,7 @@ test("install.sh installs the archive after confirmation, and removeInstallation
   expect(install(["--root", root, archive])).toMatchObject({ status: 2, err: expect.stringContaining("use --yes") });
   expect(existsSync(root)).toBe(false);
 
-  // Another package's file in the same directory.
+  // Add another package's file to a directory that the installer also uses. Uninstalling must keep that file.
   mkdirSync(join(root, "usr/local/share/man/man1"), { recursive: true });
   writeFileSync(join(root, "usr/local/share/man/man1/other.1"), "");
   expect(install(["--yes", "--root", root, archive]).status).toBe(0);

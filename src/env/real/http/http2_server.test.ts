@@ -131,7 +131,7 @@ test("slow clients receive long responses intact, although buffers are reused", 
     );
   });
   const read = async (connection: number) => {
-    // The windows are so large that the server's socket fills up first.
+    // Use very large flow-control windows, so that the server's socket buffer fills before a window does.
     const settings = { initialWindowSize: 2 ** 30 };
     const client = connect(`https://127.0.0.1:${port}`, { ca: ca.certificatePem, settings });
     await new Promise((resolve) => client.once("connect", resolve));

@@ -10,7 +10,7 @@ test("blockingForwardChain returns the chain in which to insert ACCEPT rules", (
   expect(blockingForwardChain("")).toBeUndefined();
   expect(blockingForwardChain(iptablesSaveOutput("ACCEPT"))).toBeUndefined();
   expect(blockingForwardChain(iptablesSaveOutput("DROP"))).toBe("FORWARD");
-  // Docker.
+  // Docker's rules.
   expect(blockingForwardChain(iptablesSaveOutput("ACCEPT", "-j DOCKER-USER", "-o docker0 -j DOCKER"))).toBe(
     "DOCKER-USER",
   );

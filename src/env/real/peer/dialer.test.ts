@@ -13,7 +13,7 @@ test("each dial failure reason is logged only once until the peer reconnects", (
     clock,
     random: realRandom,
     log: createLog({ level: "info", format: "text", clock, write: (line) => lines.push(line) }),
-    // Nothing is dialled.
+    // Keep the dialer from connecting, because the test reports the failures itself.
     needsConnection: () => false,
     onConnected: () => undefined,
   });

@@ -51,6 +51,7 @@ export function restoreContext(context: BackupContext, { print, warn, showProgre
   };
 }
 
+/** Returns the key that the user entered, or else the passphrase from the schedule's encryption settings (`seal`). */
 function decryptionFor({ seal }: BackupSchedule, key: string | undefined): Decryption {
   if (key?.includes("AGE-SECRET-KEY-")) return { identities: identitiesIn(key) };
   if (key !== undefined) return { passphrase: key.replace(/\r?\n$/, "") };

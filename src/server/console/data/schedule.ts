@@ -41,7 +41,7 @@ export async function backupsOverview({ client, clock, destinations }: BackupCon
   });
   if (schedule === undefined) return { problems, warnings: [], backups: [] };
   const state = await findBackupState(client);
-  // `loss` is a message if backups have disappeared from the destination.
+  // `findLoss` returns a message if backups have disappeared from the destination.
   const [files, loss] = await destinations
     .use(schedule, (destination) => Promise.all([destination.list(), findLoss(client, destination)]))
     .catch((error: unknown) => {
@@ -108,6 +108,7 @@ export async function changeSchedule(context: BackupContext, request: ScheduleRe
   const { client, disk } = context;
   const { recipient, bindMounts, acceptMissing } = request;
   const previousSchedule = await findScheduleToReplace(client);
+  // `seal` is the schedule's field for its encryption settings.
   const seal = recipient === undefined ? undefined : { recipients: [recipient] };
   const settings = await plannedSettings(client, previousSchedule, {
     ...request,

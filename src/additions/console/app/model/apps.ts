@@ -23,7 +23,9 @@ const healthByState: Readonly<Record<HealthState, AppHealth>> = {
 };
 
 export interface App extends ClusterApp {
+  /** The number of ready pods. */
   readonly ready: number;
+  /** The desired number of pods. */
   readonly wanted: number;
   readonly health: AppHealth;
   /** Image names without the registry, such as "nginx:1.27". */

@@ -23,6 +23,7 @@ export class LogLines {
     this.#maxLines = maxLines;
   }
 
+  /** The number of old lines that were dropped to stay within the limit. */
   get dropped(): number {
     return this.#dropped;
   }

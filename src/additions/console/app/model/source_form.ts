@@ -99,7 +99,10 @@ export function changeOf(form: SourceForm, initial: SourceForm): SourceChange {
   return change.url === undefined ? change : { ...change, keepCredentials: form.keepCredentials };
 }
 
-/** `values` holds the inputs for the variables that the files use. They override `form.variables` unless empty. */
+/**
+ * Builds the request that adds a source. `values` holds what the user entered for each variable that the repository's
+ * files use. A non-empty value overrides the same variable in `form.variables`.
+ */
 export function newSourceOf(
   form: SourceForm,
   defaultNamespace: string | undefined,

@@ -20,6 +20,7 @@ export const keyOfApp = ({ kind, namespace, name }: App) => keyOf({ kind, namesp
 
 /** Traffic between apps, as a graph and as a table. */
 export function Traffic({ apps, chosen, choose }: TrafficProps) {
+  // In the response, `calls` lists the traffic flows, and `silent` lists the nodes that returned no data.
   const traffic = usePolled<ClusterTraffic>("/wherry/v1/traffic", 5000);
   const appsByKey = new Map(apps.map((app) => [keyOfApp(app), app]));
   const calls = (traffic.value?.calls ?? []).filter(

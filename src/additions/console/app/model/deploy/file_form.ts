@@ -19,6 +19,7 @@ export interface FileForm extends DomainForm {
   readonly namespace: string;
   /** The Compose profiles, separated by commas or spaces. */
   readonly profiles: string;
+  /** Whether to also build the services that have both `image` and `build`. */
   readonly buildsNamedImages: boolean;
   /** Whether to delete objects that are no longer in the files. This option applies to one deploy and is not saved. */
   readonly prune: boolean;
@@ -133,9 +134,10 @@ export function rebaseForm(form: FileForm, base: FileForm, latest: FileForm): Fi
 }
 
 export interface TextPosition {
+  /** The file's index in the form's list of files. */
   readonly index: number;
   readonly line: number;
-  /** Offsets in the text as a textarea has it, with LF line endings. */
+  /** The line's start and end offsets. They assume LF line endings, which a textarea always uses. */
   readonly from: number;
   readonly to: number;
 }

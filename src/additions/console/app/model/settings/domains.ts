@@ -43,7 +43,8 @@ export function domainsOf(app: Pick<App, "services" | "ingresses">): Domain[] {
 }
 
 /**
- * Returns the app's ports that a domain can be routed to, and the port to preselect if it is obviously the HTTP port.
+ * Returns the app's ports that a domain can be routed to. `obvious` is the port to preselect, and is undefined unless
+ * one port is clearly the HTTP port.
  */
 export function portsOf({ services, template, pods }: Pick<App, "services" | "template" | "pods">) {
   // Prefer ClusterIP Services, because a LoadBalancer Service exposes the same ports under different (host) port

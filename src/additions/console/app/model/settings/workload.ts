@@ -156,7 +156,10 @@ export function isAppStopped({ uid, replicas, template }: App, cronJobs: Cluster
   return cronJob ? cronJob.spec.suspend === true : isStopped({ spec: { replicas, template: { spec: template } } });
 }
 
-/** Stops or starts the workload as `wherry compose stop` and `start` do, so that either can undo the other. */
+/**
+ * Builds the patch that stops or starts the workload. It matches `wherry compose stop` and `start`, so the CLI can
+ * start an app that the console stopped, and vice versa.
+ */
 export function stopPatch(workload: Workload, shouldStop: boolean): Patch {
   const { metadata, spec } = workload;
   if (isStopped(workload) === shouldStop) return {};

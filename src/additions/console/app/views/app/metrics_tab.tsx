@@ -25,6 +25,7 @@ const hasCounts = (values: readonly number[]) => values.some((value) => value > 
 /** An app's CPU, memory, requests and restarts over a day, with its rollouts and warnings. Empty charts are omitted. */
 export function MetricsTab({ app, revisions, events, nowMs }: AppTabProps) {
   const span = spanOf(nowMs - Date.parse(app.createdAt));
+  // In the response, `silent` lists the nodes that returned no data.
   const { value, failure } = usePolled<TimeSeries>(
     `${legacyTimeSeriesPath}?${formatTimeSeriesQuery({ ...span, namespace: app.namespace })}`,
     30_000,

@@ -28,8 +28,8 @@ const requestUpgrade = (request: object) =>
 export function UpgradePage({ nowMs }: ViewProps) {
   const versions = versionsOf(useNodes().items);
   const { value, failure } = usePolled<UpgradeOverview>(upgradePath, 2000);
-  // Until polling returns the new upgrade, display the response of the request that started it, because the server may
-  // restart before the next poll.
+  // The upgrade that this page started, and the ID of the upgrade before it (`replaces`). It is displayed until polling
+  // returns the new upgrade, because the server may restart before the next poll.
   const [started, setStarted] = useState<{ readonly upgrade: Upgrade; readonly replaces: string | undefined }>();
   const upgrade = started !== undefined && started.replaces === value?.upgrade?.id ? started.upgrade : value?.upgrade;
   const begin = async (request: object) =>

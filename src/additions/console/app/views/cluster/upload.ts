@@ -43,6 +43,7 @@ export async function uploadArchives(
   const uploaded: { readonly sha256: string; readonly size: number }[] = [];
   let node: string | undefined;
   for (const { file, sha256 } of archives) {
+    // `keep` lists the archives that were already uploaded, so that the server does not delete them.
     const [size, keep] = [file.size, uploaded.map((one) => one.sha256)];
     for (let offset = 0; offset < size; offset += chunkBytes) {
       onProgress((uploaded.length + offset / size) / archives.length);

@@ -14,7 +14,9 @@ const text = strings.key;
 const maxKeyBytes = 32 * 1024;
 
 export interface NewKey {
+  /** The private key, in the format of the encryption tool age. */
   readonly identity: string;
+  /** The public key. */
   readonly recipient: string;
   readonly isDownloaded?: boolean;
   /** Whether the user has confirmed that they saved the key. The backup schedule cannot use the key until then. */

@@ -19,10 +19,7 @@ interface NewObject {
   readonly metadata?: { readonly name?: string; readonly namespace?: string };
 }
 
-/**
- * The page #/create/API_VERSION/PLURAL, which creates an object from a YAML template. A kind's `apiVersion` field holds
- * its apiVersion, such as "apps/v1".
- */
+/** The page #/create/API_VERSION/PLURAL, which creates an object from a YAML template. */
 export function CreateObject({ rest, namespace = "default" }: ViewProps) {
   const [apiVersion, plural] = [rest[0] || "apps/v1", rest[1] || "deployments"];
   const { kinds: servedKinds, isLoaded, failure } = useKinds();

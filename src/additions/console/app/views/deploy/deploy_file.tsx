@@ -97,7 +97,8 @@ function FileFormView({ initial, readSaved, isRedeploy, nowMs, filter }: FileFor
   };
   useEffect(() => void (isRedeploy && showPreview(true)), []);
   if (plan !== undefined) {
-    // A preview with placeholder images always differs from what runs.
+    // If images must be built, the preview has placeholders for them and therefore always shows changes. Such a preview
+    // cannot tell whether the deploy would revert changes that were made in the cluster.
     const reverts = plan.request.recreate && !plan.servicesToBuild?.length ? revertsChanges(plan.preview) : isOutdated;
     return <Review {...plan} reverts={reverts} nowMs={nowMs} back={() => setPlan(undefined)} />;
   }

@@ -63,7 +63,9 @@ export async function confirmAndRemove(removal: Removal): Promise<void> {
 }
 
 interface EffectsProps extends Removal {
+  /** The option that keeps the volumes. */
   readonly keeping: RemovalOption;
+  /** The option that moves the volumes to the trash. */
   readonly trashing: RemovalOption;
   readonly choose: (choice: RemovalOption) => void;
 }

@@ -60,7 +60,7 @@ export function Review({ request, preview, servicesToBuild = [], reverts, nowMs,
     const hasStarted = await run(async () => {
       const confirmed = { ...request, ...confirmationOf(preview) };
       let allEvents = await applyFiles(confirmed, setEvents);
-      // A hazard that depends on a built image cannot appear in the preview.
+      // Some hazards are found only after the images are built, so the preview did not list them. Confirm them now.
       const hazards = servicesToBuild.length > 0 ? hazardsOf(allEvents) : [];
       if (hazards.length > 0 && (await confirmHazards(hazards))) {
         const allow = [...confirmed.allow, ...hazards.map(({ id }) => id)];

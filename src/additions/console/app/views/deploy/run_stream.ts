@@ -65,6 +65,6 @@ export const outcomeOf = (events: readonly ApplyEvent[]) => events.find((event) 
 export const errorsOf = (events: readonly ApplyEvent[]) =>
   events.flatMap((event) => (event.type === "error" ? [event.text] : []));
 
-/** The unconfirmed hazards because of which the run changed nothing. */
+/** Returns the unconfirmed hazards (risks such as data loss) that stopped the run before it changed anything. */
 export const hazardsOf = (events: readonly ApplyEvent[]) =>
   events.flatMap((event) => ("hazards" in event ? event.hazards : []));

@@ -20,7 +20,10 @@ import { strings } from "./strings.ts";
 
 interface ProjectHeaderProps {
   readonly project: Project;
-  /** The name of the Compose project, if this is one. It may have underscores where the project's label has hyphens. */
+  /**
+   * The Compose project's name, which may have underscores where the project's label has hyphens. Undefined for other
+   * kinds of project.
+   */
   readonly exactName: string | undefined;
   readonly cronJobs: ClusterObjects["cronJobs"];
   readonly sources: readonly Source[];
@@ -80,6 +83,7 @@ export function ProjectHeader({ project, exactName, cronJobs, sources, saved, is
       name,
       request: {
         namespace,
+        // Also delete the project's saved files and variables, and its deployment record.
         forgets: true,
         ...(exactName ? { project: exactName } : { workloads: apps.map(workloadRef) }),
       },

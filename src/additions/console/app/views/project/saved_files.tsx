@@ -28,8 +28,8 @@ export interface SavedFiles {
 type SavedSecret = Store & { readonly metadata: { readonly labels?: Readonly<Record<string, string>> } };
 
 /**
- * Finds the name under which a project's files were saved, for apps that an earlier release deployed without a
- * deployment record. It searches the object lists in the saved-files Secrets for these apps.
+ * Finds the name under which a project's files were saved, for apps that an earlier Wherry version deployed without a
+ * deployment record. Looks for the apps in the object list of each saved-files Secret.
  */
 export function useUnrecordedId({ namespace, apps }: Project, isEnabled: boolean) {
   const path = isEnabled ? `${pathOf("v1", "secrets", namespace)}?labelSelector=${savedFilesLabel}` : undefined;

@@ -14,6 +14,7 @@ import { useReleases } from "./use_releases.ts";
 
 const tones = { deployed: "good", failed: "bad", unfinished: "warning" } as const;
 
+/** Returns the number of the release that a rollback restored, or else the release's own number. */
 const contentNumber = ({ restores, number }: Release) => restores ?? number;
 
 function canRestore(release: Release, current: Release | undefined): boolean {
@@ -23,7 +24,7 @@ function canRestore(release: Release, current: Release | undefined): boolean {
 
 interface ReleasesProps {
   readonly id: DeploymentId;
-  /** Whether the title names the deployment, because the page shows several. */
+  /** Whether the card's title includes the deployment's name. Set it if the page shows several deployments. */
   readonly showsName?: boolean;
   readonly nowMs: number;
 }
@@ -63,7 +64,7 @@ interface ReleaseProps {
   readonly nowMs: number;
 }
 
-/** The release's number and commit, and who deployed it when. */
+/** Shows the release's number, commit, user and age. */
 export function ReleaseTitle({ release, nowMs }: Omit<ReleaseProps, "id">) {
   const { number, restores, commit, user, via, at, failure } = release;
   const origin = [`${user} (${strings.via.get(via) ?? via})`, ago(at, nowMs)];
@@ -87,7 +88,7 @@ function ReleaseRow({ id, release, nowMs }: ReleaseProps) {
         <Badge tone={tones[outcome]}>{release.isFailedBuild ? strings.buildFailed : strings.outcomes[outcome]}</Badge>
         <ReleaseTitle release={release} nowMs={nowMs} />
       </summary>
-      {/* The key reloads the log, which is stored when the deploy finishes. */}
+      {/* The log is stored when the deploy finishes. That also changes `key`, so the log is loaded again. */}
       {isOpen && <ReleaseDetails key={outcome} id={id} release={release} />}
     </details>
   );

@@ -5,7 +5,10 @@ import { parseReleases, type Release } from "../../../../deploy/releases/release
 import { parseRecord } from "../../model/origins.ts";
 import { useRecordConfigMaps } from "../../origins.ts";
 
-/** Watches the releases in a namespace. Returns a function that lists those of one deployment, newest first. */
+/**
+ * Watches the releases in a namespace. Returns a function that lists the releases of one deployment (a Compose project
+ * or a named set of manifests), newest first.
+ */
 export function useReleases(namespace: string): (id: DeploymentId | undefined) => readonly Release[] {
   const { items } = useRecordConfigMaps(namespace);
   const deployments = useMemo(

@@ -37,6 +37,7 @@ export function AddDomain({ app, cluster, secretNames }: AddDomainProps) {
   const [errors, setErrors] = useState<Partial<Record<keyof Draft, string | undefined>>>({});
   const { run, isBusy, failure } = useAction();
   const portsId = useId();
+  // Preselect a port if it is clearly the app's HTTP port.
   const { ports, obvious } = portsOf(app);
   const { issuer, chain, key, port = `${obvious ?? ""}` } = draft;
   const usesPastedCertificate = issuer === "own" && draft.secretName === "";

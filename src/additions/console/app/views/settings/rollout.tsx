@@ -18,6 +18,7 @@ import { strings } from "./strings.ts";
 interface Rollout {
   /** Builds the patch from the latest workload. May throw EditConflict. */
   readonly patch: (latest: Workload) => Patch;
+  /** The objects to create before the patch is applied. */
   readonly objects?: readonly NewObject[];
   /** The confirmation to show. If omitted, the user is asked only if the rollout would endanger a volume. */
   readonly question?: { readonly title: string; readonly text: string; readonly verb: string };

@@ -12,7 +12,7 @@ import { SourceFields, useSourceForm } from "./source_fields.tsx";
 import { CommitLine } from "./source_parts.tsx";
 import { strings } from "./strings.ts";
 
-/** An inspection is out of date once any of these fields changes. */
+/** Returns a key that changes whenever an edit to the form requires the repository to be inspected again. */
 const inspectionKeyOf = ({ url, ref, path, profiles, name, namespace, buildsNamedImages }: SourceForm) =>
   JSON.stringify([url, ref, path, profiles, name, namespace, buildsNamedImages]);
 

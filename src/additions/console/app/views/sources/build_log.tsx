@@ -18,7 +18,7 @@ interface BuildCardProps {
   readonly nowMs: number;
 }
 
-/** Shows a source's running or last build. Use the build's ID as the key. */
+/** Shows a Git source's running or last build. Pass the build's ID as `key`, so that a new build resets the log. */
 export function BuildCard({ source, build, nowMs }: BuildCardProps) {
   const { build: texts } = strings;
   const { state, commit, services, startedAt, retryAt } = build;
@@ -45,7 +45,7 @@ function useBuildLog(source: string, { id, state }: SourceBuild) {
   useEffect(() => {
     let { text, offset } = log;
     let isStopped = false;
-    /** Returns whether more of the log can follow. */
+    /** Reads the next part of the log. Returns true if polling should continue. */
     const readMore = async () => {
       const path = `${sourcePath(source, "build-log")}?build=${encodeURIComponent(id)}&offset=${offset}`;
       const page = await read<BuildLogPage>(path, { signal: AbortSignal.timeout(requestTimeoutMs) });

@@ -102,7 +102,7 @@ export function SourcePage({ rest: [name = "", step], cluster, nowMs }: ViewProp
 
 /** The source's apps, each with the state of its rollout and its public addresses. */
 function SourceApps({ source, cluster }: { readonly source: Source } & Pick<ViewProps, "cluster">) {
-  // During the first apply, the source has not listed its objects yet.
+  // Also match apps by project, because the source's status does not list its objects until the first apply ends.
   const isInProject = (app: App) =>
     app.namespace === source.namespace && projectOf(app).origin === "compose" && projectOf(app).name === source.project;
   const apps = cluster.apps.filter(

@@ -33,7 +33,10 @@ export function StateBadge({ source }: { readonly source: Parameters<typeof stat
   return <Badge tone={tones[stateText(source)]}>{stateText(source)}</Badge>;
 }
 
-/** Returns the current release if it is a rollback. The source's last applied commit is then not the one that runs. */
+/**
+ * Returns the current release if it is a rollback. After a rollback, the running commit differs from the last commit
+ * that the source applied.
+ */
 export function useRollback({ namespace, status }: Source): Release | undefined {
   const [current] = appliedReleases(useReleases(namespace)(status.deployment));
   return current?.restores === undefined ? undefined : current;

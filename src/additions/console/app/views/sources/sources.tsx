@@ -13,7 +13,10 @@ export function Sources(props: ViewProps) {
   return name ? <SourcePage key={name} {...props} /> : <SourceList {...props} />;
 }
 
-/** Watches the releases only of a paused source, because a manual rollback pauses the source. */
+/**
+ * Shows the commit that is running. Only a paused source is checked for a rollback, because that check needs a watch,
+ * and a manual rollback pauses the source.
+ */
 function ListedCommit({ source }: { readonly source: Source }) {
   const { applied } = source.status;
   if (applied === undefined) return <>{strings.nothingApplied}</>;
