@@ -8,7 +8,7 @@ import { demultiplex, jsonLines } from "./docker/streams.ts";
 import { credentialsFor } from "./images/pull_secrets.ts";
 import { imageNameProblem } from "./images/reference.ts";
 
-async function* inPieces(bytes: Uint8Array, size: number): AsyncGenerator<Uint8Array> {
+async function* inChunks(bytes: Uint8Array, size: number): AsyncGenerator<Uint8Array> {
   for (let at = 0; at < bytes.length; at += size) yield bytes.subarray(at, at + size);
 }
 
@@ -32,7 +32,7 @@ describe("Docker's streams", () => {
           ...payload,
         ]);
         const got: Record<string, number[]> = { stdout: [], stderr: [] };
-        for await (const { stream, bytes } of demultiplex(inPieces(Uint8Array.from(framed), size)))
+        for await (const { stream, bytes } of demultiplex(inChunks(Uint8Array.from(framed), size)))
           got[stream]?.push(...bytes);
         const want = (stream: number) =>
           messages.filter((one) => one.stream === stream).flatMap(({ payload }) => [...payload]);
@@ -44,7 +44,7 @@ describe("Docker's streams", () => {
   test("are parsed as JSON lines even if a chunk ends inside a character", async () => {
     const bytes = new TextEncoder().encode('{"a":"ä"}\n\n{"b":2}\n{"c":3}');
     const values: unknown[] = [];
-    for await (const value of jsonLines(inPieces(bytes, 1))) values.push(value);
+    for await (const value of jsonLines(inChunks(bytes, 1))) values.push(value);
     expect(values).toEqual([{ a: "ä" }, { b: 2 }, { c: 3 }]);
   });
 });
@@ -111,11 +111,16 @@ describe("registry credentials", () => {
     metadata: { name: "s", uid: "u", resourceVersion: "1", creationTimestamp: "2026-01-01T00:00:00Z" },
     data: { [key]: Buffer.from(typeof content === "string" ? content : JSON.stringify(content)).toString("base64") },
   });
-  const hub = secret({ auths: { "https://index.docker.io/v1/": { auth: Buffer.from("me:a:b").toString("base64") } } });
-  const privateRegistry = secret({ "registry.example.com:5000": { username: "you", password: "c" } }, ".dockercfg");
+  const dockerHubSecret = secret({
+    auths: { "https://index.docker.io/v1/": { auth: Buffer.from("me:a:b").toString("base64") } },
+  });
+  const privateRegistrySecret = secret(
+    { "registry.example.com:5000": { username: "you", password: "c" } },
+    ".dockercfg",
+  );
 
   test("are selected by the image's host", () => {
-    const secrets = [secret("no JSON"), hub, privateRegistry];
+    const secrets = [secret("no JSON"), dockerHubSecret, privateRegistrySecret];
     expect(credentialsFor("nginx", secrets)).toMatchObject([{ username: "me", password: "a:b" }]);
     expect(credentialsFor("docker.io/library/nginx:1", secrets)).toMatchObject([{ username: "me" }]);
     expect(credentialsFor("registry.example.com:5000/a/b:1", secrets)).toMatchObject([

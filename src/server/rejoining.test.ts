@@ -42,9 +42,9 @@ test("a follower whose disk was rolled back rejoins without losing an acknowledg
 async function startRecordingServer({ clock, log }: Simulation) {
   const events: string[] = [];
   const runs: ServerEnv[] = [];
-  const failed = (error: Error) => void events.push(`failed: ${error.message}`);
+  const onFatalError = (error: Error) => void events.push(`failed: ${error.message}`);
   // Safe cast: startWithAutoRejoin uses only these three fields.
-  const env = { clock, log, onFatalError: failed } as unknown as ServerEnv;
+  const env = { clock, log, onFatalError } as unknown as ServerEnv;
   const server = await startWithAutoRejoin(env, async (runEnv, lifecycle) => {
     const run = runs.push(runEnv);
     events.push(`start ${run}`);

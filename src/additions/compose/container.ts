@@ -32,25 +32,28 @@ export async function containerOf(
   spec: ServiceSpec,
   { environment, mounts, hostPorts, gatesStart }: ContainerInputs,
 ): Promise<Fields> {
-  const toArguments = (list: readonly string[] | null | undefined) => list?.map((word) => environment.argument(word));
+  const toArguments = (list: readonly string[] | null | undefined) =>
+    list?.map((argument) => environment.argument(argument));
   // An empty entrypoint clears the image's entrypoint, so only the service's command runs.
   const command =
     spec.entrypoint?.join("") === ""
       ? fieldIfSet("command", toArguments(spec.command))
       : { ...fieldIfSet("command", toArguments(spec.entrypoint)), ...fieldIfSet("args", toArguments(spec.command)) };
-  const check = healthCommand(context, service, spec.healthcheck, environment);
-  const built = context.builtImages.get(service);
+  const probeCommand = healthCommand(context, service, spec.healthcheck, environment);
+  const builtImage = context.builtImages.get(service);
   return {
     name: context.names.get(service),
-    image: built?.image ?? imageOf(context, service, spec),
+    image: builtImage?.image ?? imageOf(context, service, spec),
     // A built image never changes, and a node that lacks it must fetch it from a server.
-    imagePullPolicy: built === undefined ? pullPolicy(context, service, spec) : "IfNotPresent",
+    imagePullPolicy: builtImage === undefined ? pullPolicy(context, service, spec) : "IfNotPresent",
     ...command,
     ...fieldIfSet("workingDir", spec.working_dir),
     ...fieldIfSet("env", await environment.finish()),
     ...fieldIfSet("ports", withNamedPort(containerPorts(spec, hostPorts), namedDomainPort(context, service, spec))),
     ...fieldIfSet("resources", resourcesOf(context, service, spec)),
-    ...(check === undefined ? {} : healthProbes(check, healthCheckTiming(service, spec.healthcheck), gatesStart)),
+    ...(probeCommand === undefined
+      ? {}
+      : healthProbes(probeCommand, healthCheckTiming(service, spec.healthcheck), gatesStart)),
     ...fieldIfSet(
       "lifecycle",
       spec.stop_signal === undefined ? undefined : { stopSignal: normalizedSignal(spec.stop_signal) },
@@ -117,8 +120,11 @@ function containerPorts({ ports = [] }: ServiceSpec, hostPorts: readonly PortSpe
 /** Gives `containerPort` the name `imagePortName`, so that a Service can target the port by name. */
 function withNamedPort(ports: Fields[], containerPort: number | undefined): Fields[] {
   if (containerPort === undefined) return ports;
-  const listed = ports.find((port) => port.containerPort === containerPort && port.protocol === "TCP");
-  return [{ ...listed, name: imagePortName, containerPort, protocol: "TCP" }, ...ports.filter((one) => one !== listed)];
+  const existingPort = ports.find((port) => port.containerPort === containerPort && port.protocol === "TCP");
+  return [
+    { ...existingPort, name: imagePortName, containerPort, protocol: "TCP" },
+    ...ports.filter((one) => one !== existingPort),
+  ];
 }
 
 /** The service's image. An image that is built gets the name that Compose would give it. */
@@ -163,12 +169,12 @@ function healthCommand(
   environment: Environment,
 ): string[] | undefined {
   if (check?.test === undefined || check.test.length === 0 || check.disable === true) return undefined;
-  const [kind = "", ...words] = typeof check.test === "string" ? ["CMD-SHELL", check.test] : check.test;
+  const [kind = "", ...args] = typeof check.test === "string" ? ["CMD-SHELL", check.test] : check.test;
   const where = `services.${service}.healthcheck.test`;
   if (kind === "NONE") return undefined;
   if (kind !== "CMD" && kind !== "CMD-SHELL")
     throw new ComposeError(`${where} starts with "${kind}": expected CMD, CMD-SHELL or NONE`);
-  const line = words.join(" ");
+  const line = args.join(" ");
   const isSecret = hasCredential(context, line);
   if (kind === "CMD-SHELL")
     return ["/bin/sh", "-c", isSecret ? `eval "$${environment.hide(line)}"` : escapeVariableReferences(line)];
@@ -176,7 +182,7 @@ function healthCommand(
     context.note(
       `${where} contains a password that users who can read the workload will see. Use CMD-SHELL to hide it`,
     );
-  return words.map(escapeVariableReferences);
+  return args.map(escapeVariableReferences);
 }
 
 function healthCheckTiming(service: string, check: HealthCheck = {}) {
@@ -204,7 +210,7 @@ function securityOf({ note, reject }: Context, service: string, spec: ServiceSpe
   const seLinuxOptions: Record<string, string> = {};
   for (const option of options) {
     const [, key = "", value = "true"] = /^([^:=]*)(?:[:=](.*))?$/s.exec(option) ?? [];
-    const [, part, text = ""] = /^(user|role|type|level):(.+)$/.exec(value) ?? [];
+    const [, labelField, labelValue = ""] = /^(user|role|type|level):(.+)$/.exec(value) ?? [];
     const where = `services.${service}.security_opt: ${option}`;
     if (key === "no-new-privileges") {
       if (value !== "false" && privileged !== true) securityContext.allowPrivilegeEscalation = false;
@@ -212,7 +218,7 @@ function securityOf({ note, reject }: Context, service: string, spec: ServiceSpe
     else if (key === "apparmor" && value === "unconfined") securityContext.appArmorProfile = { type: "Unconfined" };
     else if (key === "apparmor") {
       if (value !== "docker-default") securityContext.appArmorProfile = { type: "Localhost", localhostProfile: value };
-    } else if (key === "label" && part !== undefined) seLinuxOptions[part] = text;
+    } else if (key === "label" && labelField !== undefined) seLinuxOptions[labelField] = labelValue;
     else if (key !== "seccomp") note(`${where} is not supported and is ignored: Docker's default applies`);
     else if (value !== "builtin")
       reject(`${where} is not supported, and the default profile may allow more. Remove it to use the default profile`);

@@ -52,11 +52,11 @@ export function dockerfileProject(app: DockerfileApp): Project {
  * ports.
  */
 function exposedPorts({ dockerfile, images }: DockerfileApp): number[] {
-  const mentioned = (dockerfile.text.match(/^[ \t]*EXPOSE[ \t].*/gim) ?? [])
+  const dockerfilePorts = (dockerfile.text.match(/^[ \t]*EXPOSE[ \t].*/gim) ?? [])
     .flatMap((line) => line.split(/\s+/))
     .flatMap((word) => (/^\d{1,5}(\/tcp)?$/i.test(word) ? Number.parseInt(word, 10) : []));
-  const inImage = images?.web?.ports?.flatMap(({ port, protocol }) => (protocol === "TCP" ? port : []));
-  if (inImage === undefined) return [...new Set(mentioned)];
-  const own = inImage.filter((port) => mentioned.includes(port));
-  return own.length > 0 ? own : inImage;
+  const imagePorts = images?.web?.ports?.flatMap(({ port, protocol }) => (protocol === "TCP" ? port : []));
+  if (imagePorts === undefined) return [...new Set(dockerfilePorts)];
+  const portsInBoth = imagePorts.filter((port) => dockerfilePorts.includes(port));
+  return portsInBoth.length > 0 ? portsInBoth : imagePorts;
 }

@@ -15,7 +15,7 @@ export interface DomainOptions {
   readonly tls?: TlsMode | undefined;
 }
 
-type Services = Pick<Context, "specs" | "builtImages" | "note">;
+type DomainContext = Pick<Context, "specs" | "builtImages" | "note">;
 
 const commonHttpPorts = [80, 8080, 3000, 8000, 5000];
 
@@ -24,7 +24,7 @@ export const likelyHttpPort = (ports: readonly number[]): number | undefined =>
   commonHttpPorts.find((port) => ports.includes(port)) ?? ports[0];
 
 export function resolveDomain(
-  services: Services,
+  context: DomainContext,
   { host: setting, port, tls = "auto" }: DomainOptions,
 ): Domain | undefined {
   if (!setting) {
@@ -35,13 +35,13 @@ export function resolveDomain(
   const host = setting.slice(separator + 1).toLowerCase();
   if (!isHost(host))
     throw new ComposeError(`the domain ${JSON.stringify(host)} is not a hostname: use a name such as shop.example.com`);
-  const service = separator < 0 ? webService(services.specs, host) : setting.slice(0, separator);
-  const spec = services.specs.get(service);
+  const service = separator < 0 ? webService(context.specs, host) : setting.slice(0, separator);
+  const spec = context.specs.get(service);
   if (spec === undefined)
     throw new ComposeError(
-      `the domain ${host} is for the service ${JSON.stringify(service)}, which the project does not have. Use --host SERVICE=${host} with one of: ${[...services.specs.keys()].join(", ")}`,
+      `the domain ${host} is for the service ${JSON.stringify(service)}, which the project does not have. Use --host SERVICE=${host} with one of: ${[...context.specs.keys()].join(", ")}`,
     );
-  return { service, host, tls, port: port ?? defaultPort(services, service, spec) };
+  return { service, host, tls, port: port ?? defaultPort(context, service, spec) };
 }
 
 function declaredTcpPorts({ ports = [], expose = [] }: ServiceSpec): number[] {
@@ -54,16 +54,16 @@ function declaredTcpPorts({ ports = [], expose = [] }: ServiceSpec): number[] {
  * Returns the service that serves HTTP, for a domain that names no service. Throws if there are several candidates,
  * because a wrong guess could publish an admin tool or bypass the project's own proxy.
  */
-function webService(specs: Services["specs"], host: string): string {
+function webService(specs: DomainContext["specs"], host: string): string {
   const databasePorts = [3306, 5432, 6379, 27017];
   const mayServeHttp = (spec: ServiceSpec) => {
     const ports = declaredTcpPorts(spec);
     // A built service may declare its port only in its Dockerfile.
     return ports.length === 0 ? spec.build !== undefined : ports.some((port) => !databasePorts.includes(port));
   };
-  const servers = [...specs].filter(([service]) => !isAwaitedStep(specs, service));
-  const likely = servers.flatMap(([service, spec]) => (mayServeHttp(spec) ? service : []));
-  const candidates = likely.length > 0 ? likely : servers.map(([service]) => service);
+  const longRunningServices = [...specs].filter(([service]) => !isAwaitedStep(specs, service));
+  const httpServices = longRunningServices.flatMap(([service, spec]) => (mayServeHttp(spec) ? service : []));
+  const candidates = httpServices.length > 0 ? httpServices : longRunningServices.map(([service]) => service);
   const [first] = candidates;
   if (first !== undefined && candidates.length === 1) return first;
   throw new ComposeError(
@@ -75,14 +75,14 @@ function webService(specs: Services["specs"], host: string): string {
  * Chooses the domain's port. Returns undefined if the service declares no port and its image's ports are not known yet.
  * In that case, the node that runs the pod reports the port that the image exposes.
  */
-function defaultPort({ builtImages, note }: Services, service: string, spec: ServiceSpec): number | undefined {
+function defaultPort({ builtImages, note }: DomainContext, service: string, spec: ServiceSpec): number | undefined {
   const declared = declaredTcpPorts(spec);
   const imagePorts = builtImages.get(service)?.ports?.flatMap(({ port, protocol }) => (protocol === "TCP" ? port : []));
   const ports = declared.length > 0 ? declared : imagePorts;
   if (ports === undefined) return undefined;
   // A port that is published only on loopback, such as a debugger's, is the last choice.
-  const otherPorts = declaredTcpPorts({ ...spec, ports: spec.ports?.filter((one) => !isLoopback(one)) });
-  const port = likelyHttpPort(otherPorts) ?? likelyHttpPort(ports);
+  const nonLoopbackPorts = declaredTcpPorts({ ...spec, ports: spec.ports?.filter((one) => !isLoopback(one)) });
+  const port = likelyHttpPort(nonLoopbackPorts) ?? likelyHttpPort(ports);
   if (port === undefined)
     throw new ComposeError(
       `the domain needs a port, but the image of ${service} exposes none. Add EXPOSE to the Dockerfile, or use --port`,

@@ -14,10 +14,10 @@ export interface EnvFileOptions {
   readonly used?: Variables["used"];
 }
 
-const blank = "[^\\S\\n]*";
+const optionalSpaces = "[^\\S\\n]*";
 const spaceAndComments = /(?:\s|#[^\n]*)*/y;
 const nameAndSeparator = new RegExp(
-  `(?:export[^\\S\\n]+)?([\\p{L}\\p{N}_.\\[\\]-]+)${blank}(?:([=:])${blank}|\\n|$)`,
+  `(?:export[^\\S\\n]+)?([\\p{L}\\p{N}_.\\[\\]-]+)${optionalSpaces}(?:([=:])${optionalSpaces}|\\n|$)`,
   "uy",
 );
 const quotedValue = /'((?:[^'\\]|\\[\s\S])*)'|"((?:[^"\\]|\\[\s\S])*)"/y;
@@ -51,9 +51,9 @@ export function parseEnvFile(
       const [value = ""] = consume(restOfLine)?.[0].split(" #") ?? [];
       return substitute(value.trimEnd());
     }
-    const [, single, double] = consume(quotedValue) ?? [];
-    if (single !== undefined) return single.replace(/\\[\s\S]/g, (pair) => (pair === "\\'" ? "'" : pair));
-    if (double !== undefined) return substitute(resolveEscapes(double));
+    const [, singleQuoted, doubleQuoted] = consume(quotedValue) ?? [];
+    if (singleQuoted !== undefined) return singleQuoted.replace(/\\[\s\S]/g, (pair) => (pair === "\\'" ? "'" : pair));
+    if (doubleQuoted !== undefined) return substitute(resolveEscapes(doubleQuoted));
     throw new ComposeError(`${path}: the value of ${name} has no closing ${text[offset]} (line ${lineNumber()})`);
   };
 

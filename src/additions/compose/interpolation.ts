@@ -45,27 +45,27 @@ const namePattern = /^[A-Za-z_][A-Za-z0-9_]*/;
 /** Expands $NAME, ${NAME}, ${NAME:-default}, ${NAME:?message} and ${NAME:+other} (":" is optional). "$$" is "$". */
 export function interpolate(text: string, variables: Variables, where: string): string {
   let out = "";
-  for (let at = 0; at < text.length; ) {
-    const dollar = text.indexOf("$", at);
-    if (dollar < 0) return out + text.slice(at);
-    out += text.slice(at, dollar);
-    const rest = text.slice(dollar + 1);
+  for (let offset = 0; offset < text.length; ) {
+    const dollarIndex = text.indexOf("$", offset);
+    if (dollarIndex < 0) return out + text.slice(offset);
+    out += text.slice(offset, dollarIndex);
+    const rest = text.slice(dollarIndex + 1);
     const bareName = namePattern.exec(rest)?.[0];
     if (rest.startsWith("$")) {
       out += "$";
-      at = dollar + 2;
+      offset = dollarIndex + 2;
     } else if (bareName !== undefined) {
       out += variableValue(bareName, variables);
-      at = dollar + 1 + bareName.length;
+      offset = dollarIndex + 1 + bareName.length;
     } else if (rest.startsWith("{")) {
-      const end = closingBraceIndex(text, dollar + 2);
+      const end = closingBraceIndex(text, dollarIndex + 2);
       if (end < 0) throw new ComposeError(`${where}: "${text}" has an unclosed "\${"`);
-      out += expandBraced(text.slice(dollar + 2, end), variables, where);
-      at = end + 1;
+      out += expandBraced(text.slice(dollarIndex + 2, end), variables, where);
+      offset = end + 1;
     } else {
       // A "$" that does not start a variable is literal, as in a password or at the end of a regular expression.
       out += "$";
-      at = dollar + 1;
+      offset = dollarIndex + 1;
     }
   }
   return out;
@@ -92,13 +92,13 @@ function variableValue(variable: string, { values, unset, used }: Variables): st
   return value ?? "";
 }
 
-function expandBraced(inner: string, variables: Variables, where: string): string {
-  const variable = namePattern.exec(inner)?.[0];
+function expandBraced(expression: string, variables: Variables, where: string): string {
+  const variable = namePattern.exec(expression)?.[0];
   const [, colon, operator, operand = ""] =
-    /^(:?)([-?+])([\s\S]*)$/.exec(inner.slice(variable?.length)) ?? ([undefined, "", "", ""] as const);
-  if (variable === undefined || (inner.length > variable.length && operator === ""))
+    /^(:?)([-?+])([\s\S]*)$/.exec(expression.slice(variable?.length)) ?? ([undefined, "", "", ""] as const);
+  if (variable === undefined || (expression.length > variable.length && operator === ""))
     throw new ComposeError(
-      `${where}: "\${${inner}}" is not a valid variable: expected \${NAME}, \${NAME:-default} or \${NAME:?message}`,
+      `${where}: "\${${expression}}" is not a valid variable: expected \${NAME}, \${NAME:-default} or \${NAME:?message}`,
     );
   const value = lookUp(variables.values, variable);
   const isSet = value !== undefined && !(colon === ":" && value === "");

@@ -287,12 +287,12 @@ class Reader {
     const volumes = isRecord(interpolated.volumes)
       ? { volumes: withResolvedDevices(interpolated.volumes, resolve) }
       : {};
-    const { include, ...own } = { ...interpolated, ...resolved, ...volumes } as Tree;
+    const { include, ...ownFields } = { ...interpolated, ...resolved, ...volumes } as Tree;
     let tree: Tree = {};
     for (const one of include === undefined ? [] : [include].flat())
       tree = mergeTrees(tree, await this.#readIncluded(one, directory));
     this.#includeStack.pop();
-    return { tree: mergeTrees(tree, own), directives };
+    return { tree: mergeTrees(tree, ownFields), directives };
   }
 
   #resolve(directory: string, path: string): string {
@@ -324,9 +324,9 @@ class Reader {
     return uses;
   }
 
-  async #readSource(path: string, why: string): Promise<Source> {
+  async #readSource(path: string, referenceNote: string): Promise<Source> {
     const text = await this.#files.readText(path);
-    if (text === undefined) throw new ComposeError(`file ${path} does not exist (${why})`);
+    if (text === undefined) throw new ComposeError(`file ${path} does not exist (${referenceNote})`);
     return { path, text };
   }
 
@@ -367,23 +367,25 @@ class Reader {
 
   /** Resolves `extends`. The service's own settings override the inherited ones. */
   async #resolveExtends(service: Tree, name: string, file: Tree, directory: string, uses: VariableUses): Promise<Tree> {
-    const { extends: from, ...own } = service;
-    if (from === undefined) return service;
-    const { file: baseFile, service: base = name } = isRecord(from) ? from : { file: undefined, service: from };
+    const { extends: extendsValue, ...ownFields } = service;
+    if (extendsValue === undefined) return service;
+    const { file: baseFile, service: base = name } = isRecord(extendsValue)
+      ? extendsValue
+      : { file: undefined, service: extendsValue };
     const where = `services.${name}.extends`;
     let tree = file;
-    let origin = directory;
+    let baseDirectory = directory;
     if (typeof baseFile === "string") {
       const source = await this.#readSource(resolvePath(directory, baseFile, this.#home), `referenced by ${where}`);
-      origin = directoryOf(source.path);
+      baseDirectory = directoryOf(source.path);
       tree = this.#interpolateFile((await parse(source.path, source.text)).value) as Tree;
     } else if (base === name) throw new ComposeError(`${where}: it extends itself`);
     const baseService = isRecord(tree.services) ? tree.services[String(base)] : undefined;
     if (!isRecord(baseService)) throw new ComposeError(`${where}: there is no service ${String(base)}`);
     uses.addAll(this.#usesOf.get(baseService));
-    const resolve = (path: string) => this.#resolve(origin, path);
+    const resolve = (path: string) => this.#resolve(baseDirectory, path);
     const baseLongForm = toLongSyntax(baseService, `services.${String(base)}`, resolve);
-    return mergeTrees(await this.#resolveExtends(baseLongForm, String(base), tree, origin, uses), own);
+    return mergeTrees(await this.#resolveExtends(baseLongForm, String(base), tree, baseDirectory, uses), ownFields);
   }
 }
 

@@ -190,16 +190,16 @@ export function routesOf(context: Context, service: string, spec: ServiceSpec): 
   });
   // If any route is unsupported, create none. That route may restrict access, and another route to the same host would
   // bypass the restriction.
-  const blocked = routes.filter(({ obstacle }) => obstacle !== undefined);
-  if (blocked.length === 0) return routes;
+  const unsupportedRoutes = routes.filter(({ obstacle }) => obstacle !== undefined);
+  if (unsupportedRoutes.length === 0) return routes;
   if (domain !== undefined)
     throw new ComposeError(
-      `services.${service}: the domain ${domain.host} cannot be added, because ${blocked[0]?.obstacle}`,
+      `services.${service}: the domain ${domain.host} cannot be added, because ${unsupportedRoutes[0]?.obstacle}`,
     );
   const name = names.get(ownerOf(specs, service));
   const portFlag = (port: number | undefined) =>
     port === undefined && canUseImagePort ? "" : ` --port ${port ?? "PORT"}`;
-  for (const { hosts, port, tls, obstacle } of blocked)
+  for (const { hosts, port, tls, obstacle } of unsupportedRoutes)
     note(
       `services.${service}.labels: no Ingress is created, because ${obstacle}. To publish the service without these labels' options, run: wherry expose deployment ${name} --name ${name}-http${portFlag(port)} --host ${hosts[0] ?? "HOSTNAME"}${tls ? ` --tls ${tls}` : ""}`,
     );

@@ -10,8 +10,8 @@ export function withDependencies({ services }: Pick<Project, "services">, wanted
     const service = services[name];
     if (service === undefined || seen.has(name)) return;
     seen.add(name);
-    const { depends_on: needs, links, volumes_from: volumesFrom, network_mode: network } = service;
-    if (isRecord(needs)) Object.keys(needs).forEach(visit);
+    const { depends_on: dependsOn, links, volumes_from: volumesFrom, network_mode: network } = service;
+    if (isRecord(dependsOn)) Object.keys(dependsOn).forEach(visit);
     for (const entry of [links, volumesFrom, String(network).startsWith("service:") ? network : []].flat())
       if (typeof entry === "string") visit(entry.replace(/^service:/, "").split(":")[0] ?? "");
     ordered.add(name);

@@ -65,8 +65,8 @@ export function assignBuiltImages(
     serviceBuilds({ project, specs }).map(({ service, image }) => [shortImageName(image), byService.get(service)]),
   );
   for (const [service, { image, build }] of specs) {
-    const built = build === undefined && image !== undefined ? byTag.get(shortImageName(image)) : undefined;
-    if (built !== undefined) byService.set(service, built);
+    const builtImage = build === undefined && image !== undefined ? byTag.get(shortImageName(image)) : undefined;
+    if (builtImage !== undefined) byService.set(service, builtImage);
   }
   return byService;
 }

@@ -235,4 +235,6 @@ export function readService(name: string, service: Tree, warn: (text: string) =>
 
 /** Whether another service waits for `service` to complete, as for a migration. */
 export const isAwaitedStep = (specs: ReadonlyMap<string, ServiceSpec>, service: string): boolean =>
-  [...specs.values()].some(({ depends_on: needs }) => needs?.[service]?.condition === "service_completed_successfully");
+  [...specs.values()].some(
+    ({ depends_on: dependsOn }) => dependsOn?.[service]?.condition === "service_completed_successfully",
+  );

@@ -69,7 +69,7 @@ export function networkObjectsOf(
       ...(exposedPorts.length === 0 ? {} : { ports: exposedPorts.map((exposed) => portOf(exposed, exposed.port)) }),
     },
   });
-  const { balanced, onHost } = portsOf(context, service, spec);
+  const { balanced: loadBalancerPorts, onHost: hostPorts } = portsOf(context, service, spec);
   const publishedService: ComposedObject = {
     apiVersion: "v1",
     kind: "Service",
@@ -83,7 +83,9 @@ export function networkObjectsOf(
       // A node port would publish the service on a port that the file does not list.
       allocateLoadBalancerNodePorts: false,
       selector,
-      ports: balanced.map(({ target, published: port = target, protocol }) => portOf({ port, protocol }, target)),
+      ports: loadBalancerPorts.map(({ target, published: port = target, protocol }) =>
+        portOf({ port, protocol }, target),
+      ),
     },
   };
   const imagePortServiceObject: ComposedObject = {
@@ -95,14 +97,16 @@ export function networkObjectsOf(
   const usesImagePort = routes.some(([, memberRoutes]) => memberRoutes.some(targetsPortByName));
   if (usesImagePort && context.domain?.service !== service)
     note(`services.${service}.labels: no port is given, so requests go to the lowest port that the image exposes`);
-  const publicPorts = [...balanced, ...onHost.filter((port) => !isLoopback(port))].map(({ target, protocol }) => ({
-    port: target,
-    protocol: protocol.toUpperCase(),
-  }));
+  const publicPorts = [...loadBalancerPorts, ...hostPorts.filter((port) => !isLoopback(port))].map(
+    ({ target, protocol }) => ({
+      port: target,
+      protocol: protocol.toUpperCase(),
+    }),
+  );
   return [
     ...policyOf(context, service, spec, selector, publicPorts),
     ...serviceNames.map(clusterIpService),
-    ...(balanced.length === 0 ? [] : [publishedService]),
+    ...(loadBalancerPorts.length === 0 ? [] : [publishedService]),
     ...(usesImagePort ? [imagePortServiceObject] : []),
     ...routes.flatMap(([member, memberRoutes]) => ingressesOf(context, member, name, memberRoutes)),
   ];

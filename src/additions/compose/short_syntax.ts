@@ -12,7 +12,7 @@ export type Tree = Readonly<Record<string, unknown>>;
  */
 export function toLongSyntax(service: Tree, where: string, resolve: (path: string) => string): Tree {
   const out: Record<string, unknown> = { ...service };
-  const convertKey = (key: string, convert: (value: unknown, at: string) => unknown) => {
+  const convertKey = (key: string, convert: (value: unknown, fieldPath: string) => unknown) => {
     if (service[key] !== undefined && service[key] !== null) out[key] = convert(service[key], `${where}.${key}`);
   };
   for (const key of ["environment", "labels", "annotations", "sysctls"]) convertKey(key, keyValueParser("="));
@@ -21,15 +21,21 @@ export function toLongSyntax(service: Tree, where: string, resolve: (path: strin
   for (const key of ["command", "entrypoint"])
     convertKey(key, (value) => (typeof value === "string" ? shellSplit(value) : value));
   for (const key of ["dns", "dns_opt", "dns_search", "tmpfs", "profiles"]) convertKey(key, (value) => [value].flat());
-  convertKey("ports", (value, at) => requireList(value, at).flatMap((one) => parsePortMapping(one, at)));
-  convertKey("volumes", (value, at) => requireList(value, at).map((one) => parseVolume(one, at, resolve)));
+  convertKey("ports", (value, fieldPath) =>
+    requireList(value, fieldPath).flatMap((one) => parsePortMapping(one, fieldPath)),
+  );
+  convertKey("volumes", (value, fieldPath) =>
+    requireList(value, fieldPath).map((one) => parseVolume(one, fieldPath, resolve)),
+  );
   for (const key of ["secrets", "configs"])
-    convertKey(key, (value, at) =>
-      requireList(value, at).map((one) => (typeof one === "string" ? { source: one } : one)),
+    convertKey(key, (value, fieldPath) =>
+      requireList(value, fieldPath).map((one) => (typeof one === "string" ? { source: one } : one)),
     );
-  convertKey("devices", (value, at) => requireList(value, at).map(parseDevice));
-  convertKey("deploy", (value, at) =>
-    isRecord(value) && value.labels ? { ...value, labels: keyValueParser("=")(value.labels, `${at}.labels`) } : value,
+  convertKey("devices", (value, fieldPath) => requireList(value, fieldPath).map(parseDevice));
+  convertKey("deploy", (value, fieldPath) =>
+    isRecord(value) && value.labels
+      ? { ...value, labels: keyValueParser("=")(value.labels, `${fieldPath}.labels`) }
+      : value,
   );
   convertKey("label_file", (value) => [value].flat().map((path) => resolve(String(path))));
   convertKey("env_file", (value) =>
@@ -38,7 +44,9 @@ export function toLongSyntax(service: Tree, where: string, resolve: (path: strin
       return { ...entry, path: resolve(String(entry.path)) };
     }),
   );
-  convertKey("build", (value, at) => parseBuild(isRecord(value) ? value : { context: value }, at, resolve));
+  convertKey("build", (value, fieldPath) =>
+    parseBuild(isRecord(value) ? value : { context: value }, fieldPath, resolve),
+  );
   return out;
 }
 
@@ -90,8 +98,8 @@ const keyValueParser =
     return Object.fromEntries(
       requireList(value, where).map((one) => {
         const text = String(one);
-        const at = text.indexOf(separator);
-        return at < 0 ? [text, null] : [text.slice(0, at), text.slice(at + 1)];
+        const separatorIndex = text.indexOf(separator);
+        return separatorIndex < 0 ? [text, null] : [text.slice(0, separatorIndex), text.slice(separatorIndex + 1)];
       }),
     );
   };

@@ -82,8 +82,8 @@ export function ignoredKeyNotes(original: unknown, parsed: unknown, path: readon
     if (path.length === 0 || !isSet(key, value)) return [];
     const [first = ""] = path;
     const pathWithoutNames = ["depends_on", "networks"].includes(first) ? `${first}.${key}` : [...path, key].join(".");
-    const why = nestedKeyAdvice.find(([pattern]) => pattern.test(pathWithoutNames))?.[1] ?? unknownKeyAdvice;
-    return [`${[...path, key].join(".")} is not supported and is ignored: ${why}`];
+    const advice = nestedKeyAdvice.find(([pattern]) => pattern.test(pathWithoutNames))?.[1] ?? unknownKeyAdvice;
+    return [`${[...path, key].join(".")} is not supported and is ignored: ${advice}`];
   });
 }
 
@@ -103,10 +103,10 @@ export function ignoredProjectKeyNotes(project: Project): string[] {
   const isDefaultDriver = (key: string, value: unknown) =>
     key === "driver" && ["local", "default", "bridge", "overlay"].includes(String(value));
   const notesFor = (sectionName: keyof typeof sections, name: string, entry: Tree) => {
-    const [supportedKeys, why]: readonly [readonly string[], string] = sections[sectionName];
+    const [supportedKeys, advice]: readonly [readonly string[], string] = sections[sectionName];
     return Object.entries(entry)
       .filter(([key, value]) => isSet(key, value) && !supportedKeys.includes(key) && !isDefaultDriver(key, value))
-      .map(([key]) => `${sectionName}.${name}.${key} is not supported and is ignored: ${why}`);
+      .map(([key]) => `${sectionName}.${name}.${key} is not supported and is ignored: ${advice}`);
   };
   return [
     ...(["volumes", "configs", "secrets", "networks"] as const).flatMap((sectionName) =>

@@ -106,11 +106,12 @@ export async function workloadOf(
   };
   const hasPlacement = spec.deploy?.mode === "global" || spec.deploy?.placement !== undefined;
   // A host IP in `ports` or a GPU pins the pod to the host on which the file is applied.
-  const needsHost = hostPorts.some(hasHostIp) || Object.values(settings).some(({ deviceRequests }) => deviceRequests);
-  const node = volumes.node ?? (needsHost && !hasPlacement ? await context.directories.node() : undefined);
+  const needsLocalNode =
+    hostPorts.some(hasHostIp) || Object.values(settings).some(({ deviceRequests }) => deviceRequests);
+  const node = volumes.node ?? (needsLocalNode && !hasPlacement ? await context.directories.node() : undefined);
   if (node === undefined && hostPorts.some(hasHostIp))
     context.note(`services.${service}.ports: a port with a host IP is published on the node that runs the pod`);
-  const nodeSelector = { ...fieldIfSet("kubernetes.io/hostname", node), ...placement(context, service, spec) };
+  const nodeSelector = { ...fieldIfSet("kubernetes.io/hostname", node), ...placementSelector(context, service, spec) };
   const template = {
     metadata: { labels: { ...labels, ...networkLabels(context, service, spec) }, annotations },
     spec: {
@@ -229,7 +230,7 @@ function runsToCompletion({ specs }: Context, service: string, { restart, deploy
   return isAwaitedStep(specs, service);
 }
 
-function placement({ note }: Context, service: string, { deploy }: ServiceSpec): Record<string, string> {
+function placementSelector({ note }: Context, service: string, { deploy }: ServiceSpec): Record<string, string> {
   const selector: Record<string, string> = {};
   for (const constraint of deploy?.placement?.constraints ?? []) {
     const [, key = "", value = ""] = /^node\.(hostname|labels\.[^\s=]+)\s*==\s*(.+)$/.exec(constraint) ?? [];

@@ -6,13 +6,13 @@ import { strings } from "./app/strings.ts";
  * An inline script that reloads the page if another script fails to load, for example after a network change. The page
  * would otherwise stay empty.
  */
-const reloader = `addEventListener("error", ({ target }) => target === window || setTimeout(() => location.reload(), 1000), true)`;
+const reloadScript = `addEventListener("error", ({ target }) => target === window || setTimeout(() => location.reload(), 1000), true)`;
 
 /**
  * A script that starts the overview's requests, so that the data downloads together with the app's scripts.
  * app/early_responses.ts hands the responses to the app.
  */
-const prefetcher = () => `globalThis.earlyRequests = new Map(${JSON.stringify(firstRequests())}.map((path) => {
+const prefetchScript = () => `globalThis.earlyRequests = new Map(${JSON.stringify(firstRequests())}.map((path) => {
   const controller = new AbortController();
   const headers = { accept: "application/json", "${keyHeader}": localStorage.getItem("${keyItem}") ?? "" };
   const response = fetch(path, { headers, signal: controller.signal });
@@ -48,10 +48,10 @@ export const page = ({ nonce, issuerHost, hasSession, parts, style }: PageOption
 <meta name="session" content="${hasSession}">
 <title>Wherry</title>
 <link rel="icon" href="data:image/svg+xml,${encodeURIComponent(favicon)}">
-<script nonce="${nonce}">${reloader}</script>
+<script nonce="${nonce}">${reloadScript}</script>
 <script type="module" src="/console/app.js" nonce="${nonce}"></script>
 ${parts.map((part) => `<link rel="modulepreload" href="/console/${part}">`).join("\n")}
-${hasSession ? `<script nonce="${nonce}">${prefetcher()}</script>` : ""}
+${hasSession ? `<script nonce="${nonce}">${prefetchScript()}</script>` : ""}
 <style nonce="${nonce}">${style}</style>
 </head>
 <body>${hasSession ? placeholderLayout : ""}<noscript>The console needs JavaScript. In a terminal, \`wherry status\` and \`wherry get pods\` show the same information.</noscript></body>

@@ -9,7 +9,7 @@ import { sessionCookie } from "./session_cookie.ts";
 const host = "console.example.com";
 const peer: Peer = { address: "192.0.2.12", certificate: { commonName: "proxy", organizations: ["system:masters"] } };
 
-function server() {
+function createServer() {
   const key = { caKeyPem: "key", clock: new VirtualClock(), random: new SeededRandom(1) };
   const apiRequests: { authorization: string | null; peer: Peer }[] = [];
   const api = async (request: Request, from: Peer) => {
@@ -44,7 +44,7 @@ function server() {
 }
 
 test("without a session, the public hostname serves only the console's page", async () => {
-  const { status, seen: apiRequests, cookie } = server();
+  const { status, seen: apiRequests, cookie } = createServer();
   expect([await status("/"), await status("/console/"), await status("/console/app.js")]).toEqual([302, 200, 200]);
   for (const path of ["/version", "/healthz", "/cacerts", "/api/v1/pods", "/console/../version"])
     for (const headers of [
@@ -58,21 +58,21 @@ test("without a session, the public hostname serves only the console's page", as
 });
 
 test("a proxied request carries the session's token and the client's address, but not the proxy's certificate", async () => {
-  const { status, seen: apiRequests, page } = server();
-  expect(await status("/wherry/v1/agents", { ...page, authorization: "Bearer other" })).toBe(200);
+  const { status, seen: apiRequests, page: sessionHeaders } = createServer();
+  expect(await status("/wherry/v1/agents", { ...sessionHeaders, authorization: "Bearer other" })).toBe(200);
   expect(apiRequests).toEqual([
     { authorization: "Bearer ada", peer: { address: peer.address, forwardedFor: "198.51.100.7" } },
   ]);
 });
 
 test("node join routes are blocked even with a session", async () => {
-  const { status, page } = server();
+  const { status, page: sessionHeaders } = createServer();
   for (const path of ["/wherry/v1/join", "/wherry/v1/%6Aoin/", "/wherry/v1/agent/join"])
-    expect(await status(path, page)).toBe(404);
+    expect(await status(path, sessionHeaders)).toBe(404);
 });
 
 test("only the console's own origin can open a WebSocket", async () => {
-  const { handler, request, seen: apiRequests, cookie, key } = server();
+  const { handler, request, seen: apiRequests, cookie, key } = createServer();
   const socket = { cookie, "sec-websocket-protocol": `wherry-session-key.${key}` };
   for (const origin of [
     "https://shop.example.com",
@@ -90,6 +90,6 @@ test("a sign-in link for the public hostname includes the issuing server's addre
     method: "POST",
     headers: { authorization: "Bearer ada" },
   });
-  const { code, link } = await (await server().handler.fetch(request, peer)).json();
+  const { code, link } = await (await createServer().handler.fetch(request, peer)).json();
   expect(link).toBe(`https://${host}/console/#code=${code}_192_0_2_11`);
 });

@@ -26,9 +26,9 @@ function mismatches(architecture: Architecture, expected: Readonly<Record<string
     ...Object.entries(expected).map(([name, value]) => `_Static_assert((${name}) == ${value}, "${name}");`),
   ];
   const macro = (target: Architecture) => `__${architectureNames[target].uname}__`;
-  const builtIn = spawnSync("gcc", ["-print-file-name=include"], { encoding: "utf8" }).stdout.trim();
+  const gccIncludeDirectory = spawnSync("gcc", ["-print-file-name=include"], { encoding: "utf8" }).stdout.trim();
   const crossCompileFlags = [
-    ...["-nostdinc", "-isystem", includeDirectory(architecture), "-isystem", builtIn],
+    ...["-nostdinc", "-isystem", includeDirectory(architecture), "-isystem", gccIncludeDirectory],
     ...[`-U${macro(processArchitecture())}`, `-D${macro(architecture)}`],
   ];
   const flags = [
@@ -55,8 +55,10 @@ function systemCallsOf(architecture: Architecture): number[] {
     return [...calls].map(([, pushed, moved]) => Number.parseInt(pushed ?? moved ?? "", 16));
   }
   // Match `movz x8,#N` followed by `svc #0`.
-  const words = Array.from({ length: code.length / 4 }, (_, at) => code.readUInt32LE(at * 4));
-  return words.flatMap((word, at) => (words[at + 1] === 0xd4000001 ? [(word >>> 5) & 0xffff] : []));
+  const instructions = Array.from({ length: code.length / 4 }, (_, at) => code.readUInt32LE(at * 4));
+  return instructions.flatMap((instruction, at) =>
+    instructions[at + 1] === 0xd4000001 ? [(instruction >>> 5) & 0xffff] : [],
+  );
 }
 
 for (const architecture of architectures) {

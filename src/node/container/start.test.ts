@@ -19,7 +19,7 @@ const volumes = [
   { name: "config", configMap: optionalRef },
   { name: "projected", projected: { sources: [{ secret: optionalRef }] } },
 ];
-const reader = {
+const readerContainer = {
   ...web,
   envFrom: [{ secretRef: optionalRef }],
   env: [{ name: "SETTING", valueFrom: { configMapKeyRef: { ...optionalRef, key: "key" } } }],
@@ -44,7 +44,7 @@ async function valuesSeenByAttempt(attempt: number) {
 const allNewValues = ["new", "new", "new", "new", "new"];
 
 test("a restarted container sees current Secrets and ConfigMaps", async () => {
-  await node.createPod("p", { containers: [reader], volumes });
+  await node.createPod("p", { containers: [readerContainer], volumes });
   await node.until(() => node.isReady("p"), "a ready pod");
   await createSources();
   node.docker.kill(node.containerOf("web"));
@@ -52,7 +52,11 @@ test("a restarted container sees current Secrets and ConfigMaps", async () => {
 });
 
 test("a container sees Secrets and ConfigMaps created while its init container ran", async () => {
-  const spec: PodSpec = { initContainers: [scripted("sleep", "300", "exit", "0")], containers: [reader], volumes };
+  const spec: PodSpec = {
+    initContainers: [scripted("sleep", "300", "exit", "0")],
+    containers: [readerContainer],
+    volumes,
+  };
   await node.createPod("p", spec);
   await node.until(() => node.containers().includes("main/0 running"), "the init container");
   await createSources();
@@ -63,7 +67,7 @@ test("a restarted container keeps the files of a deleted Secret", async () => {
   await createSources();
   const volumesWithRequiredSecret = [{ name: "secret", secret: { secretName: "late" } }, ...volumes.slice(1)];
   await node.createPod("p", {
-    containers: [{ ...web, volumeMounts: reader.volumeMounts }],
+    containers: [{ ...web, volumeMounts: readerContainer.volumeMounts }],
     volumes: volumesWithRequiredSecret,
   });
   await node.until(() => node.isReady("p"), "a ready pod");

@@ -32,11 +32,11 @@ test("a node has a CSINode even without drivers, and a deleted CSINode is re-cre
 test("a driver registers, and is deregistered when its socket is removed", async () => {
   await start();
   const topology = { "topology.example.com/quay": "east" };
-  const boats = newDriver({ nodeId: "berth-7", maxVolumes: 12, topology });
-  boats.start();
-  await node.until(() => boats.notifications.length > 0, "the registration status");
-  expect(boats.notifications).toEqual([{ pluginRegistered: true, error: "" }]);
-  const entry = { name: boats.name, nodeID: "berth-7", topologyKeys: ["topology.example.com/quay"] };
+  const driver = newDriver({ nodeId: "berth-7", maxVolumes: 12, topology });
+  driver.start();
+  await node.until(() => driver.notifications.length > 0, "the registration status");
+  expect(driver.notifications).toEqual([{ pluginRegistered: true, error: "" }]);
+  const entry = { name: driver.name, nodeID: "berth-7", topologyKeys: ["topology.example.com/quay"] };
   expect(csiNodeDrivers()).toEqual([{ ...entry, allocatable: { count: 12 } }]);
   expect(nodeMetadata()?.labels).toMatchObject(topology);
   expect(nodeMetadata()?.annotations?.["csi.volume.kubernetes.io/nodeid"]).toBe('{"boats.example.com":"berth-7"}');
@@ -44,7 +44,7 @@ test("a driver registers, and is deregistered when its socket is removed", async
   const other = newDriver({ name: "other.example.com" });
   other.start();
   await node.until(() => csiNodeDrivers()?.length === 2, "two drivers");
-  boats.stop();
+  driver.stop();
   await node.until(() => csiNodeDrivers()?.length === 1, "one driver");
   expect(csiNodeDrivers()).toEqual([{ name: "other.example.com", nodeID: "boat-1" }]);
   await node.until(
@@ -65,33 +65,33 @@ test("CSINode is updated if a driver registers again with different node info", 
 
 test("drivers stay in CSINode during a kubelet restart, and register again afterwards", async () => {
   await start();
-  const boats = newDriver();
-  boats.start();
-  await node.until(() => boats.notifications.length === 1, "the driver");
+  const driver = newDriver();
+  driver.start();
+  await node.until(() => driver.notifications.length === 1, "the driver");
   await node.stop();
   expect(csiNodeDrivers()).toHaveLength(1);
   node.start();
-  await node.until(() => boats.notifications.length === 2, "the driver again");
+  await node.until(() => driver.notifications.length === 2, "the driver again");
   expect(csiNodeDrivers()).toHaveLength(1);
 });
 
 test("a failed registration is reported to the registrar, and retried", async () => {
   await start();
-  const boats = newDriver();
-  boats.supportedVersions = ["2.0.0"];
-  boats.start();
-  await node.until(() => boats.notifications.length > 0, "the registration status");
-  expect(boats.notifications[0]?.pluginRegistered).toBe(false);
-  expect(boats.notifications[0]?.error).toContain('none of the versions specified ["2.0.0"] are supported');
-  boats.supportedVersions = ["v1.9"];
-  boats.failing.set("getInfo", "the harbour is closed");
+  const driver = newDriver();
+  driver.supportedVersions = ["2.0.0"];
+  driver.start();
+  await node.until(() => driver.notifications.length > 0, "the registration status");
+  expect(driver.notifications[0]?.pluginRegistered).toBe(false);
+  expect(driver.notifications[0]?.error).toContain('none of the versions specified ["2.0.0"] are supported');
+  driver.supportedVersions = ["v1.9"];
+  driver.failing.set("getInfo", "the harbour is closed");
   await node.until(
-    () => boats.notifications.at(-1)?.error.includes("harbour") === true,
+    () => driver.notifications.at(-1)?.error.includes("harbour") === true,
     "the next registration status",
   );
-  expect(boats.notifications.at(-1)?.error).toBe("rpc error: code = Internal desc = the harbour is closed");
+  expect(driver.notifications.at(-1)?.error).toBe("rpc error: code = Internal desc = the harbour is closed");
   expect(csiNodeDrivers()).toEqual([]);
-  boats.failing.clear();
+  driver.failing.clear();
   await node.until(() => csiNodeDrivers()?.length === 1, "the driver");
 });
 
@@ -100,10 +100,10 @@ test("a driver is rejected if its topology conflicts with the node's labels", as
   const labels = { "topology.example.com/quay": "west" };
   const patch = node.client.patch(nodeKind, { name: "boat" }, "application/merge-patch+json", { metadata: { labels } });
   await node.clock.complete(patch, 1000);
-  const boats = newDriver({ topology: { "topology.example.com/quay": "east" } });
-  boats.start();
-  await node.until(() => boats.notifications.length > 0, "the registration status");
-  expect(boats.notifications[0]?.error).toBe(
+  const driver = newDriver({ topology: { "topology.example.com/quay": "east" } });
+  driver.start();
+  await node.until(() => driver.notifications.length > 0, "the registration status");
+  expect(driver.notifications[0]?.error).toBe(
     'detected topology value collision: driver reported "topology.example.com/quay":"east" but existing label is "topology.example.com/quay":"west"',
   );
 });

@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import type { LogChunk } from "../container/runtime.ts";
 import { withOneTimestampPerLine } from "./partial_log_lines.ts";
 
-const stamp = (second: number) => `2026-01-01T00:00:0${second}.000000000Z `;
+const timestamp = (second: number) => `2026-01-01T00:00:0${second}.000000000Z `;
 const partialLine = "x".repeat(16_384);
 
 async function read(text: string, chunkLength: number): Promise<string> {
@@ -20,10 +20,10 @@ test.each([1 << 20, 16_415, 1000, 31, 7, 1])(
   "a long line has one timestamp when it arrives in chunks of %i bytes",
   async (length) => {
     const stored =
-      `${stamp(1)}short\n${stamp(2)}${partialLine}${stamp(3)}${partialLine}${stamp(4)}end\n` +
-      `${stamp(5)}${partialLine}${stamp(6)}\n${stamp(7)}\n${stamp(8)}no end of line`;
+      `${timestamp(1)}short\n${timestamp(2)}${partialLine}${timestamp(3)}${partialLine}${timestamp(4)}end\n` +
+      `${timestamp(5)}${partialLine}${timestamp(6)}\n${timestamp(7)}\n${timestamp(8)}no end of line`;
     expect(await read(stored, length)).toBe(
-      `${stamp(1)}short\n${stamp(2)}${partialLine}${partialLine}end\n${stamp(5)}${partialLine}\n${stamp(7)}\n${stamp(8)}no end of line`,
+      `${timestamp(1)}short\n${timestamp(2)}${partialLine}${partialLine}end\n${timestamp(5)}${partialLine}\n${timestamp(7)}\n${timestamp(8)}no end of line`,
     );
   },
 );

@@ -18,15 +18,15 @@ const createCache = (get: (name: string) => ConfigMap) => {
 };
 
 test("an object is fetched once and cached for ten seconds", async () => {
-  const { clock, requested, recent } = createCache((name) => ({ metadata: { name } }));
-  const find = (name: string) => recent.getCached(configMapKind, "default", name);
+  const { clock, requested: requestedNames, recent: cache } = createCache((name) => ({ metadata: { name } }));
+  const find = (name: string) => cache.getCached(configMapKind, "default", name);
   const [one, other] = await Promise.all([find("ca"), find("ca")]);
   expect(one).toBe(other);
   await clock.advance(9999);
   expect(await find("ca")).toBe(one);
   await clock.advance(1);
   expect(await find("ca")).not.toBe(one);
-  expect(requested).toEqual(["ca", "ca"]);
+  expect(requestedNames).toEqual(["ca", "ca"]);
 });
 
 test("a missing object is cached, but a failed request is not", async () => {

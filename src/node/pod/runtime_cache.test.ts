@@ -68,7 +68,7 @@ test("an idle runtime is rarely listed, but a missed exit event and an outage ar
       await new Promise<void>((resolve) => signal.addEventListener("abort", () => resolve()));
       yield* [];
     }
-    const availability = (reachable: boolean) => {
+    const onReachabilityChanged = (reachable: boolean) => {
       isReachable = reachable;
     };
     const cache = new RuntimeCache({
@@ -76,7 +76,7 @@ test("an idle runtime is rarely listed, but a missed exit event and an outage ar
       clock,
       log,
       onPodChanged() {},
-      onReachabilityChanged: availability,
+      onReachabilityChanged,
     });
     cache.run(signal);
     await clock.advance(605_000);

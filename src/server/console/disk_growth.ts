@@ -15,9 +15,9 @@ export class DiskGrowth {
 
   record(minute: number, availableBytes: number): void {
     this.#available.set(minute, availableBytes);
-    for (const old of this.#available.keys()) {
-      if (old > minute - dayMinutes) break;
-      this.#available.delete(old);
+    for (const recordedMinute of this.#available.keys()) {
+      if (recordedMinute > minute - dayMinutes) break;
+      this.#available.delete(recordedMinute);
     }
   }
 
@@ -30,8 +30,10 @@ export class DiskGrowth {
     const points = [...this.#available];
     if (points.length <= minSamples) return undefined;
     if (points.length >= minSamplesForSingleFit) return growthPerDay(points);
-    const bound = (third: number) => Math.round((third * points.length) / 3);
-    return Math.min(...[0, 1, 2].map((third) => growthPerDay(points.slice(bound(third), bound(third + 1)))));
+    const startOfThird = (third: number) => Math.round((third * points.length) / 3);
+    return Math.min(
+      ...[0, 1, 2].map((third) => growthPerDay(points.slice(startOfThird(third), startOfThird(third + 1)))),
+    );
   }
 }
 
@@ -40,8 +42,9 @@ type Point = readonly [minute: number, availableBytes: number];
 function growthPerDay(points: readonly Point[]): number {
   const mean = (getValue: (point: Point) => number) =>
     points.reduce((sum, point) => sum + getValue(point), 0) / points.length;
-  const [meanMinute, meanBytes] = [mean(([at]) => at), mean(([, available]) => available)];
+  const [meanMinute, meanBytes] = [mean(([minute]) => minute), mean(([, available]) => available)];
   const slope =
-    mean(([at, available]) => (at - meanMinute) * (meanBytes - available)) / mean(([at]) => (at - meanMinute) ** 2);
+    mean(([minute, available]) => (minute - meanMinute) * (meanBytes - available)) /
+    mean(([minute]) => (minute - meanMinute) ** 2);
   return Math.round(slope * dayMinutes);
 }

@@ -5,36 +5,47 @@ import type { Observed } from "../../kinds/kind.ts";
 import { VirtualClock } from "../../sim/clock.ts";
 import { NodeStatsRecorder } from "./node_stats.ts";
 
-const [minuteMs, giga] = [60_000, 1e9];
+const [minuteMs, gigabyte] = [60_000, 1e9];
 
 function setUpNode() {
   const clock = new VirtualClock();
-  const current = { restarts: 7, requests: 1000 as number | undefined, availableBytes: 50 * giga, writtenBytes: 4096 };
+  const readings = {
+    restarts: 7,
+    requests: 1000 as number | undefined,
+    availableBytes: 50 * gigabyte,
+    writtenBytes: 4096,
+  };
   const serve = async (_: string, path: string) => {
     const steps = Number(new URLSearchParams(path.split("?")[1]).get("steps"));
     return Response.json({ stepMinutes: 5, node: { cpuMillis: new Array(steps).fill(0) }, pods: [], path });
   };
   const pod = (namespace: string) => ({
     metadata: { namespace, name: "web" },
-    status: { containerStatuses: [{ restartCount: current.restarts }] },
+    status: { containerStatuses: [{ restartCount: readings.restarts }] },
   });
   const stats = new NodeStatsRecorder({
     clock,
     kubelet: { serve } as unknown as KubeletLink,
     kernelFiles: {
       read: (path) =>
-        path === "/proc/self/io" ? `write_bytes: ${current.writtenBytes}\ncancelled_write_bytes: 1\n` : undefined,
+        path === "/proc/self/io" ? `write_bytes: ${readings.writtenBytes}\ncancelled_write_bytes: 1\n` : undefined,
       directories: () => [],
     },
     diskStats: {
       fileSystem: async (path) =>
         path === "/gone"
           ? undefined
-          : { sizeBytes: 100 * giga, freeBytes: 0, availableBytes: current.availableBytes, inodes: 0, freeInodes: 0 },
+          : {
+              sizeBytes: 100 * gigabyte,
+              freeBytes: 0,
+              availableBytes: readings.availableBytes,
+              inodes: 0,
+              freeInodes: 0,
+            },
     },
     dataDirectories: async () => ["/data", "/images", "/gone"],
     pods: () => [pod("shop"), pod("other")] as unknown as Observed<Pod>[],
-    requests: async () => (current.requests === undefined ? undefined : new Map([["shop/web", current.requests]])),
+    requests: async () => (readings.requests === undefined ? undefined : new Map([["shop/web", readings.requests]])),
     revision: () => 42,
   });
   const { signal } = new AbortController();
@@ -48,7 +59,7 @@ function setUpNode() {
   };
   return {
     stats,
-    now: current,
+    now: readings,
     advance,
     signal,
     timeSeries: () => stats.timeSeries({ namespace: "shop", minutes: 15, steps: 3 }, signal),
@@ -56,9 +67,9 @@ function setUpNode() {
 }
 
 test("disk growth is estimated from the last day's samples, once there are enough", async () => {
-  const { stats, now, advance } = setUpNode();
+  const { stats, now: readings, advance } = setUpNode();
   const fill = () => {
-    now.availableBytes -= 1e6;
+    readings.availableBytes -= 1e6;
   };
   await advance(5, fill);
   expect((await stats.forecast()).disks).toMatchObject([{ path: "/data", growthBytesPerDay: undefined }]);
@@ -69,22 +80,22 @@ test("disk growth is estimated from the last day's samples, once there are enoug
 });
 
 test("the count of bytes written covers only the last day", async () => {
-  const { stats, now, advance } = setUpNode();
+  const { stats, now: readings, advance } = setUpNode();
   await advance(2000, () => {
-    now.writtenBytes += 100;
+    readings.writtenBytes += 100;
   });
   expect((await stats.forecast()).ownWrittenBytes).toBe(144_000);
 });
 
 test("restart and request counts survive a reset of the proxy's counters", async () => {
-  const { now, advance, timeSeries } = setUpNode();
+  const { now: readings, advance, timeSeries } = setUpNode();
   await advance(4);
   expect(await timeSeries()).toMatchObject({ restarts: [], requests: [] });
-  Object.assign(now, { restarts: 9, requests: 1030 });
+  Object.assign(readings, { restarts: 9, requests: 1030 });
   await advance(5);
-  now.requests = undefined;
+  readings.requests = undefined;
   await advance(2);
-  now.requests = 4;
+  readings.requests = 4;
   await advance(3);
   expect(await timeSeries()).toMatchObject({
     restarts: [{ name: "web", counts: [0, 2, 0] }],

@@ -14,8 +14,8 @@ test("a rotation fails, and can be repeated, if another server does not respond"
   const unused = undefined as never;
   const credentials = { disk: unused, random: realRandom, dataDir: "/data" };
   const options = { credentials, callServers, log: silentLog };
-  const ring = new KeyRing({ ...options, cipher: unused, reencrypt: unused }, ["old"]);
+  const keyRing = new KeyRing({ ...options, cipher: unused, reencrypt: unused }, ["old"]);
   for (let attempt = 0; attempt < 2; attempt++)
-    expect(await clock.complete(ring.rotate().then(String, String), 60_000)).toContain("the request timed out");
-  expect(ring.keys).toEqual(["old"]);
+    expect(await clock.complete(keyRing.rotate().then(String, String), 60_000)).toContain("the request timed out");
+  expect(keyRing.keys).toEqual(["old"]);
 });

@@ -13,7 +13,7 @@ import { SeededRandom } from "../../sim/random.ts";
 import { silentLog } from "../../store/log.test_support.ts";
 import { runScheduledBackup } from "./scheduled_backup.ts";
 
-const seal = { recipients: [await identityToRecipient(await generateX25519Identity())] };
+const encryption = { recipients: [await identityToRecipient(await generateX25519Identity())] };
 const unused = () => Promise.reject(new Error("these backups have no volume data"));
 const caller = { call: unused, stream: unused };
 const backupTimeOnDay = (day: number) => Date.parse("2026-11-01T03:00:00Z") + day * 86_400_000;
@@ -55,7 +55,7 @@ async function setUp(kind: string) {
       set,
       schedule: "@daily",
       keep: 1,
-      seal,
+      seal: encryption,
       ...destination,
       ...settings,
     };
@@ -80,7 +80,7 @@ async function setUp(kind: string) {
   };
   return {
     backUp,
-    nameOf: async (day: number, run?: BackupOverrides) => (await backUp(day, run)).name,
+    nameOf: async (day: number, overrides?: BackupOverrides) => (await backUp(day, overrides)).name,
     files: async () => (kind === "bucket" ? bucket.keys() : disk.list("/backups")),
     put: async (name: string) =>
       kind === "bucket" ? bucket.put(name) : disk.writeFileAtomic(`/backups/${name}`, new Uint8Array(1)),

@@ -17,7 +17,7 @@ const member = (id: bigint, name: string): Member => ({
   clientUrls: [],
 });
 
-function recorder(lines: string[]): Log {
+function recordingLog(lines: string[]): Log {
   const line =
     (level: string) =>
     (message: string, fields: object = {}) => {
@@ -58,7 +58,7 @@ test("each leader change is logged once", async () => {
   const lines: string[] = [];
   const shutdown = new AbortController();
   const store = { status: () => currentStatus, members: () => members, wasRemoved: () => wasRemoved, connections };
-  const done = logLeaderChanges(store, { clock, log: recorder(lines) }, shutdown.signal);
+  const done = logLeaderChanges(store, { clock, log: recordingLog(lines) }, shutdown.signal);
   await clock.advance(10_000);
   expect(lines.splice(0)).toEqual(['info the cluster has a leader {"leader":"two","term":2}']);
 

@@ -29,8 +29,8 @@ describe("lockDataDirectory", () => {
   test("the lock of a running process is not taken over", async () => {
     const parent = process.ppid;
     const stat = await Bun.file(`/proc/${parent}/stat`).text();
-    const start = stat.slice(stat.lastIndexOf(")") + 2).split(" ")[19];
-    await writeFile(join(directory, "lock"), `${parent} ${start}\n`);
+    const startTime = stat.slice(stat.lastIndexOf(")") + 2).split(" ")[19];
+    await writeFile(join(directory, "lock"), `${parent} ${startTime}\n`);
     expect(lockDataDirectory(directory)).rejects.toThrow(DataDirectoryInUse);
   });
 
@@ -54,16 +54,16 @@ describe("lockDataDirectory", () => {
         const text = await Bun.file(`/proc/${pid}/stat`).text();
         return text.slice(text.lastIndexOf(")") + 2).split(" ");
       };
-      const start = (await stat())[19];
+      const startTime = (await stat())[19];
       while ((await Bun.file(`/proc/${parent.pid}/comm`).text()) !== "sleep\n") await Bun.sleep(5);
-      await symlink(`${pid} ${start}`, join(directory, "lock"));
+      await symlink(`${pid} ${startTime}`, join(directory, "lock"));
       expect(lockDataDirectory(directory)).rejects.toThrow(DataDirectoryInUse);
       process.kill(pid, "SIGKILL");
       while ((await stat())[0] !== "Z") await Bun.sleep(5);
       await (await lockDataDirectory(directory))();
       const proxy = new ProxyDirectory(join(directory, "proxy"));
       proxy.create();
-      await writeFile(join(directory, "proxy", "proxy.pid"), `${pid} ${start}\n`);
+      await writeFile(join(directory, "proxy", "proxy.pid"), `${pid} ${startTime}\n`);
       expect(proxy.lockHolderPid()).toBeUndefined();
       expect(() => proxy.lock(process.pid)).not.toThrow();
     } finally {

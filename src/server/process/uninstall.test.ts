@@ -96,8 +96,8 @@ test("the storage directory is removed if it is empty, and is otherwise kept and
 });
 
 test.each(["default-local-storage-path", "volume-pool-path"])("the data in --%s is kept and reported", async (flag) => {
-  const top = mkdtempSync(join(tmpdir(), "wherry-uninstall-"));
-  const [dataDir, disk] = [join(top, "data"), join(top, "disk")];
+  const tempDir = mkdtempSync(join(tmpdir(), "wherry-uninstall-"));
+  const [dataDir, disk] = [join(tempDir, "data"), join(tempDir, "disk")];
   // Use a witness's directory, so that the host's network is not touched.
   for (const path of [join(dataDir, "witness"), join(disk, "volume")]) mkdirSync(path, { recursive: true });
   writeFileSync(join(dataDir, "installation.json"), JSON.stringify({ role: "witness", settings: { [flag]: disk } }));
@@ -107,16 +107,16 @@ test.each(["default-local-storage-path", "volume-pool-path"])("the data in --%s 
     expect(output[0]).toStartWith(`Volume data was kept in ${disk}.`);
     expect(readdirSync(disk)).toEqual(["volume"]);
   } finally {
-    rmSync(top, { recursive: true });
+    rmSync(tempDir, { recursive: true });
   }
 });
 
 test("uninstall keeps mounted volumes and storage disks when the data directory is a symbolic link (needs root)", async () => {
-  const top = mkdtempSync(join(tmpdir(), "wherry-uninstall-"));
-  const dataDir = join(top, "link");
-  const [disk, mounted] = [join(top, "data/storage/disk"), join(top, "data/kubelet/pods/1/volume")];
-  for (const path of [disk, mounted, join(top, "data/witness")]) mkdirSync(path, { recursive: true });
-  symlinkSync(join(top, "data"), dataDir);
+  const tempDir = mkdtempSync(join(tmpdir(), "wherry-uninstall-"));
+  const dataDir = join(tempDir, "link");
+  const [disk, mounted] = [join(tempDir, "data/storage/disk"), join(tempDir, "data/kubelet/pods/1/volume")];
+  for (const path of [disk, mounted, join(tempDir, "data/witness")]) mkdirSync(path, { recursive: true });
+  symlinkSync(join(tempDir, "data"), dataDir);
   recordRole(dataDir, "witness");
   expect(spawnSync("mount", ["-t", "tmpfs", "tmpfs", disk]).status).toBe(0);
   writeFileSync(join(disk, "file"), "kept");
@@ -132,7 +132,7 @@ test("uninstall keeps mounted volumes and storage disks when the data directory 
     expect(readdirSync(disk)).toEqual(["file"]);
   } finally {
     for (const path of [mounted, disk]) spawnSync("umount", [path]);
-    rmSync(top, { recursive: true });
+    rmSync(tempDir, { recursive: true });
   }
 });
 
@@ -163,16 +163,16 @@ test("the host's witness is removed only if the executable is also removed", asy
 });
 
 test("the containers and the network of another node on the host are kept", async () => {
-  const top = mkdtempSync(join(tmpdir(), "wherry-uninstall-"));
+  const tempDir = mkdtempSync(join(tmpdir(), "wherry-uninstall-"));
   const createDataDir = (name: string, entry: string, clusterUid?: string) => {
-    mkdirSync(join(top, name, entry), { recursive: true });
-    recordRole(join(top, name), "server");
-    if (clusterUid !== undefined) writeFileSync(join(top, name, "cluster-uid"), clusterUid);
-    return join(top, name);
+    mkdirSync(join(tempDir, name, entry), { recursive: true });
+    recordRole(join(tempDir, name), "server");
+    if (clusterUid !== undefined) writeFileSync(join(tempDir, name, "cluster-uid"), clusterUid);
+    return join(tempDir, name);
   };
   const uninstall = async (dataDir: string, otherNode?: string) => {
     const output: string[] = [];
-    const node = { dataDir, dockerHost: `unix://${top}/docker.sock` };
+    const node = { dataDir, dockerHost: `unix://${tempDir}/docker.sock` };
     await removeNode(
       node,
       async (line) => void output.push(line),
@@ -184,19 +184,19 @@ test("the containers and the network of another node on the host are kept", asyn
   try {
     const restored = createDataDir("restored", "kubelet", "uid");
     await expect(uninstall(createDataDir("original", "kubelet", "uid"), restored)).rejects.toThrow("the same cluster");
-    expect(readdirSync(join(top, "original")).sort()).toEqual(["cluster-uid", "installation.json", "kubelet"]);
+    expect(readdirSync(join(tempDir, "original")).sort()).toEqual(["cluster-uid", "installation.json", "kubelet"]);
     expect(await uninstall(createDataDir("no-kubelet", "store", "uid"), restored)).toContain(
       "The pod network was kept",
     );
     expect(await uninstall(createDataDir("failed-join", "pki"))).not.toContain("network");
   } finally {
-    rmSync(top, { recursive: true });
+    rmSync(tempDir, { recursive: true });
   }
 });
 
 test("files that were in the directory before the node was created are kept", async () => {
-  const top = mkdtempSync(join(tmpdir(), "wherry-uninstall-"));
-  const dataDir = join(top, "srv");
+  const tempDir = mkdtempSync(join(tmpdir(), "wherry-uninstall-"));
+  const dataDir = join(tempDir, "srv");
   const entries = ["history", "proxy", "upgrade"];
   for (const entry of entries) {
     mkdirSync(join(dataDir, entry), { recursive: true });
@@ -212,19 +212,19 @@ test("files that were in the directory before the node was created are kept", as
       await removeNode(
         { dataDir, dockerHost: undefined },
         async () => {},
-        async () => top,
+        async () => tempDir,
       );
       expect(readdirSync(dataDir).sort()).toEqual([".wherry-keep", ...entries]);
       for (const entry of entries) expect(readdirSync(join(dataDir, entry))).toEqual(["notes"]);
     }
   } finally {
-    rmSync(top, { recursive: true });
+    rmSync(tempDir, { recursive: true });
   }
 });
 
 test("the target of a symbolic link is kept and reported", async () => {
-  const top = mkdtempSync(join(tmpdir(), "wherry-uninstall-"));
-  const [dataDir, target] = [join(top, "data"), join(top, "keys")];
+  const tempDir = mkdtempSync(join(tmpdir(), "wherry-uninstall-"));
+  const [dataDir, target] = [join(tempDir, "data"), join(tempDir, "keys")];
   for (const path of [join(dataDir, "witness"), target]) mkdirSync(path, { recursive: true });
   writeFileSync(join(target, "peer.key"), "");
   symlinkSync(target, join(dataDir, "pki"));
@@ -234,6 +234,6 @@ test("the target of a symbolic link is kept and reported", async () => {
     expect(lines.join("\n")).toContain(`${target} was kept`);
     expect(readdirSync(target)).toEqual(["peer.key"]);
   } finally {
-    rmSync(top, { recursive: true });
+    rmSync(tempDir, { recursive: true });
   }
 });

@@ -31,8 +31,16 @@ test.skipIf(!hasNamespaces)(
   async () => {
     const main = join(import.meta.dir, "../../main.ts");
     const node = [process.execPath, main, "up", "--data-dir", directory, "--disable", "kubelet,proxy"];
-    const boot = ["unshare", "-n", "-u", "sh", "-c", 'echo my_server >/proc/sys/kernel/hostname; exec "$@"', "sh"];
-    const nodeProcess = Bun.spawn([...boot, ...node], { stdin: "ignore", stdout: "pipe", stderr: "pipe" });
+    const unshareCommand = [
+      "unshare",
+      "-n",
+      "-u",
+      "sh",
+      "-c",
+      'echo my_server >/proc/sys/kernel/hostname; exec "$@"',
+      "sh",
+    ];
+    const nodeProcess = Bun.spawn([...unshareCommand, ...node], { stdin: "ignore", stdout: "pipe", stderr: "pipe" });
     const runInNamespace = (...command: string[]) => {
       const result = Bun.spawnSync(["nsenter", "-t", String(nodeProcess.pid), "-n", ...command]);
       return result.success ? result.stdout.toString() : result.stderr.toString();
@@ -52,7 +60,7 @@ test.skipIf(!hasNamespaces)(
       const certificate = new X509Certificate(await readFile(join(directory, "pki/apiserver.crt")));
       expect(certificate.subjectAltName).toContain("192.0.2.91");
       const kubeconfig = join(directory, "kubeconfig.yaml");
-      const get = [
+      const getEndpointsCommand = [
         process.execPath,
         main,
         "--kubeconfig",
@@ -63,7 +71,7 @@ test.skipIf(!hasNamespaces)(
         "--no-headers",
       ];
       let endpoints = "";
-      while (!endpoints.includes(" 192.0.2.91:6443 ")) endpoints = runInNamespace(...get);
+      while (!endpoints.includes(" 192.0.2.91:6443 ")) endpoints = runInNamespace(...getEndpointsCommand);
     } finally {
       nodeProcess.kill("SIGTERM");
     }

@@ -25,9 +25,9 @@ async function join(nodeName: string, role: Member["role"], connectedMs: number,
   };
   const client = { get: async () => ({ ...tokenSecret, data }) };
   const options = { store, client, clock, config: {}, ca: {} } as unknown as ClusterServiceOptions;
-  const applicant = { nodeName, publicKey: "key", peerAddresses: [], clientUrls: [], version: "0.2.0" };
+  const joiningNode = { nodeName, publicKey: "key", peerAddresses: [], clientUrls: [], version: "0.2.0" };
   const result = createClusterService(options)
-    .admit(token, async () => ({ ...applicant, role: "witness" }))
+    .admit(token, async () => ({ ...joiningNode, role: "witness" }))
     .then(() => "admitted", String);
   await clock.advance(10_000);
   return result;

@@ -46,11 +46,11 @@ test("an operation that arrives through the API runs with the rights of its orig
   const admin = callerWith({ headers: { authorization: `Bearer ${adminToken}` } });
   const server = callerWith({ tls: { certificatePem: "system:wherry:servers" } });
   const user = callerWith({ tls: { certificatePem: "users" } });
-  const stranger = callerWith({ headers: { authorization: "Bearer wrong" } });
+  const unauthenticated = callerWith({ headers: { authorization: "Bearer wrong" } });
   for (const node of ["n1", "n2", "old"]) {
     expect([await server(node, "admins"), await server(node, "servers")]).toEqual([node, node]);
     expect([await admin(node, "admins"), await admin(node, "servers")]).toEqual([node, 403]);
-    expect([await user(node, "admins"), await stranger(node, "admins")]).toEqual([403, 401]);
+    expect([await user(node, "admins"), await unauthenticated(node, "admins")]).toEqual([403, 401]);
   }
 });
 

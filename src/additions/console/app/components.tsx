@@ -144,10 +144,10 @@ export function Search({ name, value, set }: SearchProps) {
 /** Limits a long list. Returns the items to display, and a "Show more" button if there are more. */
 export function useShowMore<T>(all: readonly T[], initialCount: number): readonly [readonly T[], ComponentChildren] {
   const [count, setCount] = useState(initialCount);
-  const more = all.length > count && (
+  const showMoreButton = all.length > count && (
     <button type="button" class="more" onClick={() => setCount(count * 4)}>
       {strings.more(count, all.length)}
     </button>
   );
-  return [all.slice(0, count), more];
+  return [all.slice(0, count), showMoreButton];
 }

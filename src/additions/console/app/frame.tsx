@@ -93,7 +93,7 @@ interface NamespaceFilterProps {
  * permission to list namespaces.
  */
 function NamespaceFilter({ namespace, setNamespace }: NamespaceFilterProps) {
-  const names = usePolled<{ readonly items: readonly { readonly metadata: { readonly name: string } }[] }>(
+  const namespaceList = usePolled<{ readonly items: readonly { readonly metadata: { readonly name: string } }[] }>(
     withoutQuorum("/api/v1/namespaces"),
     15_000,
   );
@@ -107,7 +107,7 @@ function NamespaceFilter({ namespace, setNamespace }: NamespaceFilterProps) {
         onChange={({ currentTarget }) => setNamespace(currentTarget.value.trim() || undefined)}
       />
       <datalist id="namespaces">
-        {names.value?.items.map(({ metadata: { name } }) => (
+        {namespaceList.value?.items.map(({ metadata: { name } }) => (
           <option key={name} value={name} />
         ))}
       </datalist>

@@ -4,20 +4,22 @@ import { strings } from "./strings.ts";
 
 /** A view whose code the browser loads when it is first opened. */
 export function lazyView<Props extends object>(load: () => Promise<ComponentType<Props>>): FunctionComponent<Props> {
-  let loaded: ComponentType<Props> | undefined;
+  let loadedComponent: ComponentType<Props> | undefined;
   return (props) => {
-    const [state, setState] = useState<"loading" | "loaded" | "failed">(loaded === undefined ? "loading" : "loaded");
+    const [state, setState] = useState<"loading" | "loaded" | "failed">(
+      loadedComponent === undefined ? "loading" : "loaded",
+    );
     useLayoutEffect(() => {
-      if (loaded !== undefined) return;
+      if (loadedComponent !== undefined) return;
       load().then(
         (component) => {
-          loaded = component;
+          loadedComponent = component;
           setState("loaded");
         },
         () => setState("failed"),
       );
     }, []);
-    const View = loaded;
+    const View = loadedComponent;
     if (View !== undefined) return <View {...props} />;
     // Loading can fail after a server upgrade, because the server no longer has the old JavaScript chunks.
     return (

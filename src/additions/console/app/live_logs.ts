@@ -20,12 +20,12 @@ export interface LogSource {
 export function sourcesOf(pods: readonly Observed<Pod>[]): LogSource[] {
   return pods
     .flatMap(({ metadata: { uid, namespace, name: pod }, status }) => {
-      const all = [...(status.initContainerStatuses ?? []), ...(status.containerStatuses ?? [])];
-      return all
+      const containerStatuses = [...(status.initContainerStatuses ?? []), ...(status.containerStatuses ?? [])];
+      return containerStatuses
         .filter(({ state, lastState }) => state?.running ?? state?.terminated ?? lastState?.terminated)
         .map(({ name, state, restartCount = 0 }) => ({
           key: `${uid}/${name}`,
-          label: all.length > 1 ? `${pod}/${name}` : pod,
+          label: containerStatuses.length > 1 ? `${pod}/${name}` : pod,
           path: withoutQuorum(`${pathOf("v1", "pods", namespace, pod)}/log?container=${name}&timestamps=true`),
           restarts: restartCount,
           isRunning: state?.running !== undefined,
@@ -47,9 +47,9 @@ export class LiveLogs {
 
   /** Follows these sources, and stops following all others. */
   follow(sources: readonly LogSource[]): void {
-    const wanted = new Set(sources.map(({ key }) => key));
+    const wantedKeys = new Set(sources.map(({ key }) => key));
     for (const [key, { abortController }] of this.#followed) {
-      if (wanted.has(key)) continue;
+      if (wantedKeys.has(key)) continue;
       abortController.abort();
       this.#followed.delete(key);
     }
@@ -69,8 +69,8 @@ export class LiveLogs {
     const read = async (query: string) => {
       const { path, label } = currentSource();
       const readUpTo = lastTimestamp;
-      const from = readUpTo === "" ? `tailLines=${tailLines}` : `sinceTime=${readUpTo.slice(0, 19)}Z`;
-      for await (const line of linesOf(await call(`${path}&${from}&${query}`, { accept: "*/*", signal }))) {
+      const startQuery = readUpTo === "" ? `tailLines=${tailLines}` : `sinceTime=${readUpTo.slice(0, 19)}Z`;
+      for await (const line of linesOf(await call(`${path}&${startQuery}&${query}`, { accept: "*/*", signal }))) {
         const { time, text } = parseTimestamp(line) ?? {};
         if (time === undefined || text === undefined || time <= readUpTo) continue;
         lastTimestamp = time;

@@ -14,13 +14,13 @@ export interface Route {
   readonly nav?: { readonly title: string; readonly icon: IconName } | string;
 }
 
-const pages = () => import("./views/pages.ts");
-const yamlPages = () => import("./views/yaml_pages.ts");
+const importPages = () => import("./views/pages.ts");
+const importYamlPages = () => import("./views/yaml_pages.ts");
 
-const AppPage = lazyView(async () => (await pages()).AppPage);
+const AppPage = lazyView(async () => (await importPages()).AppPage);
 const Shell = lazyView(async () => (await import("./views/terminal.tsx")).TerminalView);
-const Browse = lazyView(async () => (await pages()).Browse);
-const ObjectView = lazyView(async () => (await yamlPages()).ObjectView);
+const Browse = lazyView(async () => (await importPages()).Browse);
+const ObjectView = lazyView(async () => (await importYamlPages()).ObjectView);
 
 export const homeRoute: Route = { name: "home", nav: { title: "Overview", icon: "home" }, View: Home };
 
@@ -32,9 +32,9 @@ export const routes: readonly Route[] = [
   {
     name: "project",
     nav: "apps",
-    View: lazyView<ViewProps>(async () => (await pages()).ProjectPage),
+    View: lazyView<ViewProps>(async () => (await importPages()).ProjectPage),
   },
-  { name: "rollback", nav: "apps", View: lazyView<ViewProps>(async () => (await pages()).RollbackPage) },
+  { name: "rollback", nav: "apps", View: lazyView<ViewProps>(async () => (await importPages()).RollbackPage) },
   {
     name: "shell",
     nav: "apps",
@@ -45,17 +45,17 @@ export const routes: readonly Route[] = [
   {
     name: "sources",
     nav: { title: "Git", icon: "git" },
-    View: lazyView<ViewProps>(async () => (await pages()).Sources),
+    View: lazyView<ViewProps>(async () => (await importPages()).Sources),
   },
   {
     name: "data",
     nav: { title: "Data", icon: "data" },
-    View: lazyView<ViewProps>(async () => (await pages()).DataPage),
+    View: lazyView<ViewProps>(async () => (await importPages()).DataPage),
   },
   {
     name: "servers",
     nav: { title: "Servers", icon: "server" },
-    View: lazyView<ViewProps>(async () => (await pages()).ServersPage),
+    View: lazyView<ViewProps>(async () => (await importPages()).ServersPage),
   },
   {
     name: "browse",
@@ -66,12 +66,12 @@ export const routes: readonly Route[] = [
   },
   {
     name: "deploy",
-    View: lazyView<ViewProps>(async () => (await pages()).DeployPage),
+    View: lazyView<ViewProps>(async () => (await importPages()).DeployPage),
   },
   {
     name: "create",
     nav: "browse",
-    View: lazyView<ViewProps>(async () => (await yamlPages()).CreateObject),
+    View: lazyView<ViewProps>(async () => (await importYamlPages()).CreateObject),
   },
   {
     name: "object",

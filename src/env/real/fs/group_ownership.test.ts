@@ -10,18 +10,18 @@ const groupAndMode = (path: string) => {
 };
 
 test("applyFsGroup sets the group recursively, but with onRootMismatch skips a volume whose root already matches", async () => {
-  const top = mkdtempSync(join(tmpdir(), "wherry-group-"));
-  const [volume, outside] = [join(top, "volume"), join(top, "outside")];
-  const [inner, file, program] = ["inner", "inner/file", "program"].map((name) => join(volume, name));
+  const tempDir = mkdtempSync(join(tmpdir(), "wherry-group-"));
+  const [volume, outside] = [join(tempDir, "volume"), join(tempDir, "outside")];
+  const [inner, file, executable] = ["inner", "inner/file", "program"].map((name) => join(volume, name));
   try {
     mkdirSync(join(volume, "inner"), { recursive: true });
-    for (const path of [outside, file ?? "", program ?? ""]) writeFileSync(path, "");
+    for (const path of [outside, file ?? "", executable ?? ""]) writeFileSync(path, "");
     chmodSync(volume, 0o755);
     chmodSync(inner ?? "", 0o700);
-    chmodSync(program ?? "", 0o500);
+    chmodSync(executable ?? "", 0o500);
     symlinkSync(outside, join(volume, "link"));
     await applyFsGroup(volume, 4711, true);
-    expect([volume, inner, file, program].map((path) => groupAndMode(path ?? ""))).toEqual([
+    expect([volume, inner, file, executable].map((path) => groupAndMode(path ?? ""))).toEqual([
       "4711 2775",
       "4711 2770",
       "4711 664",
@@ -34,6 +34,6 @@ test("applyFsGroup sets the group recursively, but with onRootMismatch skips a v
     await applyFsGroup(volume, 4711, false);
     expect(groupAndMode(join(volume, "late"))).toBe("4711 660");
   } finally {
-    rmSync(top, { recursive: true });
+    rmSync(tempDir, { recursive: true });
   }
 });

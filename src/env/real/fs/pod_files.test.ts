@@ -24,47 +24,47 @@ const mountsAt = (path: string) =>
     .filter((line) => line.split(" ")[4] === path);
 
 test("shareMounts makes a directory a shared mount, and is idempotent (needs root)", async () => {
-  const top = mkdtempSync(join(tmpdir(), "wherry-pod-files-"));
-  const directory = join(top, "kubelet");
+  const tempDir = mkdtempSync(join(tmpdir(), "wherry-pod-files-"));
+  const directory = join(tempDir, "kubelet");
   mkdirSync(join(directory, "pods"), { recursive: true });
   // Simulates a host whose root mount is private.
-  expect(spawnSync("mount", ["--bind", top, top]).status).toBe(0);
-  expect(spawnSync("mount", ["--make-private", top]).status).toBe(0);
+  expect(spawnSync("mount", ["--bind", tempDir, tempDir]).status).toBe(0);
+  expect(spawnSync("mount", ["--make-private", tempDir]).status).toBe(0);
   try {
     await realPodFiles.shareMounts(directory);
     await realPodFiles.shareMounts(directory);
     await realPodFiles.shareMounts(join(directory, "pods"));
     // The source is missing, as on every start after the first.
-    await realPodFiles.moveDirectory(join(top, "none"), join(directory, "pods"));
+    await realPodFiles.moveDirectory(join(tempDir, "none"), join(directory, "pods"));
     expect(mountsAt(directory)).toHaveLength(1);
     expect(mountsAt(directory)[0]).toContain(" shared:");
     expect(mountsAt(join(directory, "pods"))).toEqual([]);
   } finally {
-    for (const path of [directory, top]) spawnSync("umount", [path]);
-    rmSync(top, { recursive: true });
+    for (const path of [directory, tempDir]) spawnSync("umount", [path]);
+    rmSync(tempDir, { recursive: true });
   }
 });
 
 test("a directory is not shared if that would hide mounts below it (needs root)", async () => {
-  const top = mkdtempSync(join(tmpdir(), "wherry-pod-files-"));
-  const inner = join(top, "kubelet", "volume");
+  const tempDir = mkdtempSync(join(tmpdir(), "wherry-pod-files-"));
+  const inner = join(tempDir, "kubelet", "volume");
   mkdirSync(inner, { recursive: true });
-  expect(spawnSync("mount", ["--bind", top, top]).status).toBe(0);
-  expect(spawnSync("mount", ["--make-private", top]).status).toBe(0);
+  expect(spawnSync("mount", ["--bind", tempDir, tempDir]).status).toBe(0);
+  expect(spawnSync("mount", ["--make-private", tempDir]).status).toBe(0);
   expect(spawnSync("mount", ["-t", "tmpfs", "tmpfs", inner]).status).toBe(0);
   try {
-    await expect(realPodFiles.shareMounts(join(top, "kubelet"))).rejects.toThrow(
+    await expect(realPodFiles.shareMounts(join(tempDir, "kubelet"))).rejects.toThrow(
       "something is already mounted below it",
     );
   } finally {
-    for (const path of [inner, top]) spawnSync("umount", [path]);
-    rmSync(top, { recursive: true });
+    for (const path of [inner, tempDir]) spawnSync("umount", [path]);
+    rmSync(tempDir, { recursive: true });
   }
 });
 
 test("a directory is moved together with the mounts below it (needs root)", async () => {
-  const top = mkdtempSync(join(tmpdir(), "wherry-pod-files-"));
-  const [from, to] = [join(top, "pods"), join(top, "kubelet")];
+  const tempDir = mkdtempSync(join(tmpdir(), "wherry-pod-files-"));
+  const [from, to] = [join(tempDir, "pods"), join(tempDir, "kubelet")];
   mkdirSync(join(from, "memory"), { recursive: true });
   expect(spawnSync("mount", ["-t", "tmpfs", "tmpfs", join(from, "memory")]).status).toBe(0);
   writeFileSync(join(from, "memory", "file"), "here");
@@ -74,14 +74,14 @@ test("a directory is moved together with the mounts below it (needs root)", asyn
     expect(readFileSync(join(to, "memory", "file"), "utf8")).toBe("here");
   } finally {
     spawnSync("umount", [join(to, "memory")]);
-    rmSync(top, { recursive: true });
+    rmSync(tempDir, { recursive: true });
   }
 });
 
 test("unmount removes an empty mount point, but never a directory with data (needs root)", async () => {
-  const top = mkdtempSync(join(tmpdir(), "wherry-pod-files-"));
+  const tempDir = mkdtempSync(join(tmpdir(), "wherry-pod-files-"));
   const [storage, directory, device, nonEmptyDirectory] = ["storage", "directory", "device", "full"].map((name) =>
-    join(top, name),
+    join(tempDir, name),
   );
   try {
     for (const path of [storage, directory, nonEmptyDirectory]) mkdirSync(path ?? "");
@@ -89,13 +89,13 @@ test("unmount removes an empty mount point, but never a directory with data (nee
     writeFileSync(device ?? "", "");
     expect(spawnSync("mount", ["--bind", storage ?? "", directory ?? ""]).status).toBe(0);
     expect(spawnSync("mount", ["--bind", "/dev/null", device ?? ""]).status).toBe(0);
-    for (const path of [directory, device, join(top, "none")]) await realPodFiles.unmount(path ?? "");
+    for (const path of [directory, device, join(tempDir, "none")]) await realPodFiles.unmount(path ?? "");
     await expect(realPodFiles.unmount(nonEmptyDirectory ?? "")).rejects.toThrow("ENOTEMPTY");
-    expect(readdirSync(top).sort()).toEqual(["full", "storage"]);
+    expect(readdirSync(tempDir).sort()).toEqual(["full", "storage"]);
     expect(readFileSync(`${storage}/file`, "utf8")).toBe("kept");
   } finally {
     for (const path of [directory, device]) spawnSync("umount", [path ?? ""], { stdio: "ignore" });
-    rmSync(top, { recursive: true });
+    rmSync(tempDir, { recursive: true });
   }
 });
 
@@ -104,19 +104,19 @@ test("unmount removes an empty mount point, but never a directory with data (nee
  * Afterwards, checks that the file is intact.
  */
 async function withVolume(body: (paths: { volume: string; pod: string; target: string }) => Promise<void>) {
-  const top = mkdtempSync(join(tmpdir(), "wherry-pod-files-"));
+  const tempDir = mkdtempSync(join(tmpdir(), "wherry-pod-files-"));
   // Use shared mount propagation, as systemd does for the root file system.
-  expect(spawnSync("mount", ["-t", "tmpfs", "--make-shared", "tmpfs", top]).status).toBe(0);
-  const [volume, pod] = [join(top, "volume"), join(top, "link", "pod")];
-  for (const path of [join(volume, "sub"), join(top, "data", "pod")]) mkdirSync(path, { recursive: true });
-  symlinkSync(join(top, "data"), join(top, "link"));
+  expect(spawnSync("mount", ["-t", "tmpfs", "--make-shared", "tmpfs", tempDir]).status).toBe(0);
+  const [volume, pod] = [join(tempDir, "volume"), join(tempDir, "link", "pod")];
+  for (const path of [join(volume, "sub"), join(tempDir, "data", "pod")]) mkdirSync(path, { recursive: true });
+  symlinkSync(join(tempDir, "data"), join(tempDir, "link"));
   writeFileSync(join(volume, "sub", "file"), "kept");
   try {
     await body({ volume, pod, target: join(pod, "volumes", "kubernetes.io~local-volume", "pv") });
     expect(readFileSync(join(volume, "sub", "file"), "utf8")).toBe("kept");
   } finally {
-    spawnSync("umount", ["--lazy", top]);
-    rmSync(top, { recursive: true });
+    spawnSync("umount", ["--lazy", tempDir]);
+    rmSync(tempDir, { recursive: true });
   }
 }
 

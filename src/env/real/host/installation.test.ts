@@ -36,8 +36,8 @@ beforeAll(() => {
     mkdirSync(dirname(join(tree, name)), { recursive: true });
     writeFileSync(join(tree, name), name);
   }
-  const program = `#!/bin/sh\n[ "$1" = doctor ] && exit "\${FOUND:-0}"\necho "Client Version: wherry 1"\n`;
-  writeFileSync(join(tree, "wherry"), program);
+  const fakeExecutable = `#!/bin/sh\n[ "$1" = doctor ] && exit "\${FOUND:-0}"\necho "Client Version: wherry 1"\n`;
+  writeFileSync(join(tree, "wherry"), fakeExecutable);
   chmodSync(join(tree, "wherry"), 0o755);
   cpSync(script, join(tree, "install.sh"));
   execFileSync("tar", ["-C", directory, "-cJf", join(directory, "wherry.tar.xz"), "wherry-1-linux-amd64"]);
@@ -91,11 +91,11 @@ test("install.sh stops on a failed host check or an unknown flag", () => {
 });
 
 test("install.sh replaces the systemd unit unless it was edited", () => {
-  const host = join(directory, "edited");
-  const run = () => install(["--yes", "--root", host, join(directory, "wherry.tar.xz")]);
-  const unit = join(host, "etc/systemd/system/wherry.service");
+  const hostRoot = join(directory, "edited");
+  const run = () => install(["--yes", "--root", hostRoot, join(directory, "wherry.tar.xz")]);
+  const unit = join(hostRoot, "etc/systemd/system/wherry.service");
   run();
-  for (const path of [unit, join(host, "usr/local/share/wherry/wherry.service")]) writeFileSync(path, "older");
+  for (const path of [unit, join(hostRoot, "usr/local/share/wherry/wherry.service")]) writeFileSync(path, "older");
   run();
   expect(readFileSync(unit, "utf8")).toBe("wherry.service");
   writeFileSync(unit, "edited");
@@ -104,11 +104,11 @@ test("install.sh replaces the systemd unit unless it was edited", () => {
 });
 
 test("install.sh does not override the Debian package", () => {
-  const host = join(directory, "packaged");
+  const hostRoot = join(directory, "packaged");
   for (const path of ["var/lib/dpkg/info/wherry.list", "usr/bin/wherry"]) {
-    mkdirSync(dirname(join(host, path)), { recursive: true });
-    writeFileSync(join(host, path), "");
+    mkdirSync(dirname(join(hostRoot, path)), { recursive: true });
+    writeFileSync(join(hostRoot, path), "");
   }
-  expect(install(["--yes", "--root", host, join(directory, "wherry.tar.xz")]).err).toContain("Debian package");
-  expect(existsSync(join(host, "usr/local"))).toBe(false);
+  expect(install(["--yes", "--root", hostRoot, join(directory, "wherry.tar.xz")]).err).toContain("Debian package");
+  expect(existsSync(join(hostRoot, "usr/local"))).toBe(false);
 });

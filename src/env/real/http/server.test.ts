@@ -246,13 +246,13 @@ test("responses with a Content-Length reuse a keep-alive connection", async () =
   for (let request = 0; request < 3; request++) {
     received = "";
     const completed = new Promise<void>((resolve) => {
-      const take = (chunk: Buffer) => {
+      const onData = (chunk: Buffer) => {
         received += String(chunk);
         if (!received.endsWith("all of it")) return;
-        socket.off("data", take);
+        socket.off("data", onData);
         resolve();
       };
-      socket.on("data", take);
+      socket.on("data", onData);
     });
     socket.write("GET / HTTP/1.1\r\nhost: x\r\n\r\n");
     await completed;

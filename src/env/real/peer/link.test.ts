@@ -133,9 +133,9 @@ describe("the real link", () => {
   test('unknown peers receive only "not admitted"', async () => {
     const a = await open(deciderIdentity, []);
     for (const identity of [undefined, followerIdentity]) {
-      const stranger = await rawPeer(a.network.port, identity);
-      await until(() => stranger.isClosed, "the connection to close");
-      expect(stranger.messages.map(({ type, payload }) => [type, Buffer.from(payload).toString()])).toEqual([
+      const unknownPeer = await rawPeer(a.network.port, identity);
+      await until(() => unknownPeer.isClosed, "the connection to close");
+      expect(unknownPeer.messages.map(({ type, payload }) => [type, Buffer.from(payload).toString()])).toEqual([
         [messageTypes.bye, "not admitted"],
       ]);
     }

@@ -13,12 +13,12 @@ function createPair(isDecidingSide: boolean) {
     host,
     probe: () => void actions.push(`probe ${name}`),
   });
-  const created = new Pair<ReturnType<typeof createConnection>>(isDecidingSide, {
+  const pair = new Pair<ReturnType<typeof createConnection>>(isDecidingSide, {
     use: ({ name }) => void actions.push(`use ${name}`),
     drop: ({ name }, reason) => void actions.push(`drop ${name}: ${reason}`),
     reportClone: ({ name }) => void actions.push(`cloned ${name}`),
   });
-  return { actions, make: createConnection, pair: created };
+  return { actions, make: createConnection, pair };
 }
 
 test("the deciding side uses the first connection, and drops a second if the first responds", () => {

@@ -72,8 +72,8 @@ export class DataService {
       case "GET /trash":
         return visibleTrash(reader, this.#visibility(identity));
       case "GET /jobs": {
-        const seesAll = this.#mayCreate(identity, "backups");
-        return { items: (await this.#jobs.list()).filter(({ user }) => seesAll || user === identity.name) };
+        const maySeeAllJobs = this.#mayCreate(identity, "backups");
+        return { items: (await this.#jobs.list()).filter(({ user }) => maySeeAllJobs || user === identity.name) };
       }
       case "POST /trash/undelete": {
         const options = await readJson(request, requests.UndeleteRequest);
@@ -127,8 +127,8 @@ export class DataService {
 
   #checkBackupRights(identity: Identity): void {
     if (this.#mayCreate(identity, "backups")) return;
-    const why = `a backup contains every Secret of the cluster, and "${identity.name}" may not create backups.wherry`;
-    throw new StatusError(403, "Forbidden", `Only cluster administrators can use backups: ${why}.`);
+    const reason = `a backup contains every Secret of the cluster, and "${identity.name}" may not create backups.wherry`;
+    throw new StatusError(403, "Forbidden", `Only cluster administrators can use backups: ${reason}.`);
   }
 
   #backupContext({ identity, api }: Caller): BackupContext {
@@ -150,8 +150,8 @@ export class DataService {
 
   async #findDeletion({ identity, api }: Caller, operation: string, id: string) {
     if (!this.#mayCreate(identity, "volumeoperations", operation)) {
-      const why = `"${identity.name}" may not create volumeoperations.wherry. Ask an administrator before it expires`;
-      throw new StatusError(403, "Forbidden", `Only cluster administrators can change the trash: ${why}.`);
+      const reason = `"${identity.name}" may not create volumeoperations.wherry. Ask an administrator before it expires`;
+      throw new StatusError(403, "Forbidden", `Only cluster administrators can change the trash: ${reason}.`);
     }
     const { deletions, unreachable } = await listDeletions(connectedCluster(api, this.#options.clock));
     const deletion = deletions.find((each) => each.id === id);

@@ -33,13 +33,14 @@ export class Destinations {
     const { to } = target;
     const advice = "check that it is reachable from the servers";
     if (this.#overdueCalls.get(to)) throw new BackupError(`${to} is still not responding: ${advice}`);
-    const addOverdueCalls = (step: number) => void this.#overdueCalls.set(to, (this.#overdueCalls.get(to) ?? 0) + step);
-    const stop = new AbortController();
-    const result = work(this.open(target, stop.signal));
+    const addOverdueCalls = (delta: number) =>
+      void this.#overdueCalls.set(to, (this.#overdueCalls.get(to) ?? 0) + delta);
+    const abortController = new AbortController();
+    const result = work(this.open(target, abortController.signal));
     const { promise: timeout, reject } = Promise.withResolvers<never>();
     const timer = this.#env.clock.schedule(timeoutMs, () => {
       reject(new BackupError(`${to} did not respond within ${timeoutMs / 1000} s: ${advice}`));
-      stop.abort();
+      abortController.abort();
       addOverdueCalls(1);
       const release = () => addOverdueCalls(-1);
       result.then(release, release);

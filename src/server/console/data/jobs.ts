@@ -150,8 +150,8 @@ export class Jobs {
     if (localJob !== undefined || job.state !== "running") return { job: localJob ?? job, revision };
     // The job is not running in this process. It was interrupted if this server started it before a restart, or if its
     // server has stopped updating the record.
-    const isLost = job.server === nodeName || clock.now() - Date.parse(job.updatedAt) > staleMs;
-    return { job: isLost ? { ...job, state: "interrupted", progress: undefined } : job, revision };
+    const isInterrupted = job.server === nodeName || clock.now() - Date.parse(job.updatedAt) > staleMs;
+    return { job: isInterrupted ? { ...job, state: "interrupted", progress: undefined } : job, revision };
   }
 
   async #save(job: DataJob, revision: number): Promise<boolean> {

@@ -30,7 +30,7 @@ import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
 import type { BackupContext } from "./context.ts";
 import type { ScheduleRequest } from "./requests.ts";
 
-const surveyTimeoutMs = 15_000;
+const preflightTimeoutMs = 15_000;
 
 export async function backupsOverview({ client, clock, destinations }: BackupContext): Promise<BackupsOverview> {
   const problems: string[] = [];
@@ -42,14 +42,14 @@ export async function backupsOverview({ client, clock, destinations }: BackupCon
   if (schedule === undefined) return { problems, warnings: [], backups: [] };
   const state = await findBackupState(client);
   // `findLoss` returns a message if backups have disappeared from the destination.
-  const [files, loss] = await destinations
+  const [files, lossMessage] = await destinations
     .use(schedule, (destination) => Promise.all([destination.list(), findLoss(client, destination)]))
     .catch((error: unknown) => {
       problems.push(`The backups cannot be listed: ${describeError(error)}`);
       return [[], undefined] as const;
     });
   const lastRunReportedLoss = state?.problem?.includes(vanishedPhrase) === true;
-  if (loss !== undefined && !lastRunReportedLoss) problems.push(`The ${loss}`);
+  if (lossMessage !== undefined && !lastRunReportedLoss) problems.push(`The ${lossMessage}`);
   const scheduleProblem = state && backupProblem(state, clock.now());
   if (scheduleProblem !== undefined) problems.push(scheduleProblem);
   const gaps = await backupCoverageGaps(client, { problem: scheduleProblem, state }, clock.now());
@@ -74,7 +74,7 @@ export async function backupsOverview({ client, clock, destinations }: BackupCon
       { name, bytes, created, isScheduled: owner !== undefined, hasVolumeData, keptBecause: keepReasons.get(name) },
     ];
   });
-  const hasVanished = lastRunReportedLoss || loss !== undefined;
+  const hasVanished = lastRunReportedLoss || lossMessage !== undefined;
   const { due, last } = state ?? {};
   return { schedule: summaryOf(schedule), due, last, problems, warnings, hasVanished, backups };
 }
@@ -143,12 +143,12 @@ async function* testContent(): AsyncGenerator<Uint8Array> {
 export async function checkRestic({ client, caller, clock }: BackupContext): Promise<void> {
   const [nodes, volumes] = await Promise.all([client.listAll(nodeKind), client.listAll(persistentVolumeKind)]);
   const nodesWithVolumes = new Set(volumes.items.map(nodeOfVolume));
-  const { signal, cancel } = abortAfter(clock, surveyTimeoutMs);
-  const surveys = nodes.items.map(async ({ metadata: { name } }) => {
-    const survey = await caller.call(name, preflightOperation, { images: [] }, { signal }).catch(() => undefined);
-    return survey?.resticProblem === undefined ? [] : [{ name, problem: survey.resticProblem }];
+  const { signal, cancel } = abortAfter(clock, preflightTimeoutMs);
+  const preflightChecks = nodes.items.map(async ({ metadata: { name } }) => {
+    const preflight = await caller.call(name, preflightOperation, { images: [] }, { signal }).catch(() => undefined);
+    return preflight?.resticProblem === undefined ? [] : [{ name, problem: preflight.resticProblem }];
   });
-  const nodesWithoutRestic = (await Promise.all(surveys).finally(cancel)).flat();
+  const nodesWithoutRestic = (await Promise.all(preflightChecks).finally(cancel)).flat();
   const blockingNodes = nodesWithoutRestic.filter(
     ({ name }) => nodesWithVolumes.has(name) || nodesWithoutRestic.length === nodes.items.length,
   );

@@ -4,9 +4,9 @@ export const editorStrings = {
   line: (line: number) => `Line ${line}:`,
   keys: "Press Ctrl+Space for suggestions. To leave the editor, press Escape and then Tab.",
   noObject: "A manifest must be a map with apiVersion, kind and metadata.",
-  unknown: (name: string, near: string | undefined) =>
-    `Unknown field "${name}".${near === undefined ? "" : ` Did you mean "${near}"?`}`,
-  wrongType: (wanted: string, found: string) => `This must be of type ${wanted}, not ${found}.`,
+  unknown: (name: string, suggestion: string | undefined) =>
+    `Unknown field "${name}".${suggestion === undefined ? "" : ` Did you mean "${suggestion}"?`}`,
+  wrongType: (expectedType: string, actualType: string) => `This must be of type ${expectedType}, not ${actualType}.`,
   quote: " Put it in quotes.",
   oneOf: (values: readonly unknown[]) => `Allowed values: ${values.join(", ")}.`,
   required: (fields: readonly string[]) => `Required fields: ${fields.join(", ")}.`,

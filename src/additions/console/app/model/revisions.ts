@@ -18,8 +18,8 @@ export interface Revision {
 const changeCause = "kubernetes.io/change-cause";
 
 /** The revisions of the Deployment with this uid, newest first. */
-export function revisionsOf(sets: readonly Observed<ReplicaSet>[], uid: string): Revision[] {
-  return sets
+export function revisionsOf(replicaSets: readonly Observed<ReplicaSet>[], uid: string): Revision[] {
+  return replicaSets
     .filter(({ metadata }) => metadata.ownerReferences?.some((owner) => owner.uid === uid))
     .map(({ metadata, spec }) => {
       const { "pod-template-hash": _, ...labels } = spec.template?.metadata?.labels ?? {};

@@ -75,10 +75,11 @@ function closestName(typedName: string, names: readonly string[]): string | unde
   const distance = (name: string) => {
     const [a, b] = [typedName.toLowerCase(), name.toLowerCase()];
     const minLength = Math.min(a.length, b.length);
-    let [head, tail] = [0, 0];
-    while (head < minLength && a[head] === b[head]) head++;
-    while (head + tail < minLength && a.at(-1 - tail) === b.at(-1 - tail)) tail++;
-    return Math.max(a.length, b.length) - head - tail;
+    let [commonPrefix, commonSuffix] = [0, 0];
+    while (commonPrefix < minLength && a[commonPrefix] === b[commonPrefix]) commonPrefix++;
+    while (commonPrefix + commonSuffix < minLength && a.at(-1 - commonSuffix) === b.at(-1 - commonSuffix))
+      commonSuffix++;
+    return Math.max(a.length, b.length) - commonPrefix - commonSuffix;
   };
   return names.filter((name) => distance(name) <= 2).sort((a, b) => distance(a) - distance(b))[0];
 }

@@ -75,8 +75,8 @@ const pageId = crypto.randomUUID();
 export async function signIn(credential: { readonly token: string } | { readonly code: string }): Promise<void> {
   // If the console is served at a public hostname, the code ends with the IP address of the server that issued it, as
   // in "CODE_192_0_2_11".
-  const [code, ...server] = "code" in credential ? credential.code.split("_") : [];
-  const query = server.length === 0 ? "" : `?${consoleServerParameter}=${server.join(".")}`;
+  const [code, ...addressOctets] = "code" in credential ? credential.code.split("_") : [];
+  const query = addressOctets.length === 0 ? "" : `?${consoleServerParameter}=${addressOctets.join(".")}`;
   const body = JSON.stringify({ ...credential, code, page: pageId });
   const { key } = await read<{ readonly key: string }>(`/console/session${query}`, { method: "POST", body });
   localStorage.setItem(keyItem, key);

@@ -52,26 +52,26 @@ export function Traffic({ apps, chosen, choose }: TrafficProps) {
   );
 }
 
-interface DrawingProps extends Omit<TrafficProps, "apps"> {
+interface TrafficGraphProps extends Omit<TrafficProps, "apps"> {
   readonly calls: readonly TrafficFlow[];
   /** The apps, by key. */
   readonly known: ReadonlyMap<string, App>;
 }
 
-function TrafficGraphView({ calls, known, chosen, choose }: DrawingProps) {
+function TrafficGraphView({ calls, known, chosen, choose }: TrafficGraphProps) {
   const [ref, width] = useWidth();
-  const [hovered, setHovered] = useState<string>();
+  const [hoveredKey, setHoveredKey] = useState<string>();
   const peersByKey = new Map(calls.flatMap(({ from, to }) => [from, to].map((peer) => [keyOf(peer), peer] as const)));
   const { boxes, lines, height } = trafficGraphOf(
     [...peersByKey.keys()].sort(compareExternalFirst),
     callsOf(calls),
     width,
   );
-  const focused = hovered ?? (chosen !== undefined && peersByKey.has(chosen) ? chosen : undefined);
+  const focusedKey = hoveredKey ?? (chosen !== undefined && peersByKey.has(chosen) ? chosen : undefined);
   const connectedToFocused = new Set(
-    lines.filter(({ from, to }) => from === focused || to === focused).flatMap(({ from, to }) => [from, to]),
+    lines.filter(({ from, to }) => from === focusedKey || to === focusedKey).flatMap(({ from, to }) => [from, to]),
   );
-  const isDimmed = (...keys: readonly string[]) => focused !== undefined && !keys.includes(focused);
+  const isDimmed = (...keys: readonly string[]) => focusedKey !== undefined && !keys.includes(focusedKey);
   const showsLabels = lines.length <= maxLabelledEdges && width > 600;
   const rates = new Map(calls.map((call) => [`${keyOf(call.from)} ${keyOf(call.to)}`, rateText(call)]));
   return (
@@ -112,12 +112,12 @@ function TrafficGraphView({ calls, known, chosen, choose }: DrawingProps) {
           <button
             type="button"
             key={key}
-            class={`box ${focused !== undefined && key !== focused && !connectedToFocused.has(key) ? "far" : ""}`}
+            class={`box ${focusedKey !== undefined && key !== focusedKey && !connectedToFocused.has(key) ? "far" : ""}`}
             aria-pressed={key === chosen}
             style={{ left: `${x}px`, top: `${y}px`, width: `${boxWidth}px`, height: `${boxHeight}px` }}
             onClick={() => choose(key === chosen ? undefined : key)}
-            onMouseEnter={() => setHovered(key)}
-            onMouseLeave={() => setHovered(undefined)}
+            onMouseEnter={() => setHoveredKey(key)}
+            onMouseLeave={() => setHoveredKey(undefined)}
           >
             <BoxText peer={peersByKey.get(key)} app={known.get(key)} />
           </button>

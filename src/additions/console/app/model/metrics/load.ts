@@ -49,7 +49,7 @@ export function loadOf(app: App, allSeries: readonly NodeTimeSeries[], steps: nu
  */
 function isPodOf({ name, typeName, parts, pods }: App, pod: string): boolean {
   if (pods.some(({ metadata }) => metadata.name === pod)) return true;
-  if (parts.some((part) => pod.startsWith(`${part}-`))) return true;
+  if (parts.some((ownerName) => pod.startsWith(`${ownerName}-`))) return true;
   const nameSuffix = pod.startsWith(`${name}-`) ? pod.slice(name.length + 1) : "";
   return typeName === "statefulset"
     ? /^\d+$/.test(nameSuffix)

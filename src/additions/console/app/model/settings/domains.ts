@@ -87,7 +87,7 @@ export function planDomain(
   { host, port, tls }: NewDomain,
   objects: Pick<ClusterObjects, "services" | "ingresses">,
 ) {
-  const freeName = (wanted: string, taken: readonly { readonly metadata: App["metadata"] }[]) => {
+  const unusedName = (wanted: string, taken: readonly { readonly metadata: App["metadata"] }[]) => {
     for (let number = 1; ; number++) {
       const name = number === 1 ? wanted : `${wanted.slice(0, 58)}-${number}`;
       if (!taken.some(({ metadata }) => metadata.namespace === app.namespace && metadata.name === name)) return name;
@@ -104,15 +104,15 @@ export function planDomain(
       metadata: { resourceVersion },
       spec: { ports: withTcpPort(composeService.spec.ports ?? [], port) },
     };
-    const ingress = hostIngress(freeName(name, objects.ingresses), host, serviceBackend(name, port), tls);
+    const ingress = hostIngress(unusedName(name, objects.ingresses), host, serviceBackend(name, port), tls);
     return { ingress, servicePatch: { name, patch } };
   }
   const preferredName = app.name.replaceAll(".", "-").slice(0, 58);
-  const isFree = freeName(preferredName, objects.services) === preferredName;
+  const isFree = unusedName(preferredName, objects.services) === preferredName;
   const serviceName =
-    existingPort?.service ?? (isFree ? preferredName : freeName(`${preferredName}-http`, objects.services));
+    existingPort?.service ?? (isFree ? preferredName : unusedName(`${preferredName}-http`, objects.services));
   const backend = serviceBackend(serviceName, existingPort?.port ?? port);
-  const ingress = hostIngress(freeName(serviceName, objects.ingresses), host, backend, tls);
+  const ingress = hostIngress(unusedName(serviceName, objects.ingresses), host, backend, tls);
   if (existingPort !== undefined) return { ingress };
   // Omit the project's label, because the next Compose apply would otherwise report the Service as an orphan.
   const { [composeProjectLabel]: _, ...labels } = app.metadata.labels ?? {};

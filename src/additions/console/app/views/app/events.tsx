@@ -15,10 +15,10 @@ export function eventsOf(
   events: readonly Observed<Event>[],
   past: readonly Observed<Event>[],
 ): Observed<Event>[] {
-  const isOwn = ownNameMatcher({ ...subjectOf(app), pods: app.pods, claims: [] });
+  const belongsToApp = ownNameMatcher({ ...subjectOf(app), pods: app.pods, claims: [] });
   const liveUids = new Set(events.map(({ metadata }) => metadata.uid));
   return [...events, ...past.filter(({ metadata }) => !liveUids.has(metadata.uid))]
-    .filter(({ involvedObject }) => isOwn(involvedObject.name ?? ""))
+    .filter(({ involvedObject }) => belongsToApp(involvedObject.name ?? ""))
     .map((event) => ({ event, atMs: lastSeenMs(event) }))
     .sort((a, b) => b.atMs - a.atMs)
     .map(({ event }) => event);

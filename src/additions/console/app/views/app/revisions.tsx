@@ -60,7 +60,7 @@ export function Revisions({ app, revisions, nowMs }: RevisionsProps) {
       setRestoredRevision(from.number);
     });
   };
-  const undo = ["rollout", "undo", `${app.typeName}/${app.name}`, `--to-revision=${from.number}`];
+  const undoArguments = ["rollout", "undo", `${app.typeName}/${app.name}`, `--to-revision=${from.number}`];
   return (
     <Card title={texts.title}>
       {releaseHint}
@@ -100,7 +100,7 @@ export function Revisions({ app, revisions, nowMs }: RevisionsProps) {
             <Icon name="history" />
             {texts.back(from.number)}
           </button>
-          <Command line={command(undo, app.namespace)} />
+          <Command line={command(undoArguments, app.namespace)} />
         </div>
       )}
       <Failure failure={failure} />

@@ -136,8 +136,8 @@ function Tokens({ tokens, onRevoked, nowMs }: TokensProps) {
     if (await run(() => call(path, { method: "DELETE" }))) onRevoked(id);
   };
   const expiry = (time: string) => {
-    const leftMs = Date.parse(time) - nowMs;
-    return time === "" ? texts.never : leftMs > 0 ? texts.within(humanDuration(leftMs)) : texts.expired;
+    const remainingMs = Date.parse(time) - nowMs;
+    return time === "" ? texts.never : remainingMs > 0 ? texts.within(humanDuration(remainingMs)) : texts.expired;
   };
   if (tokens.length === 0) return <p class="quiet">{texts.none}</p>;
   const [, role, expires, description] = texts.columns;

@@ -30,13 +30,19 @@ export function UpgradePage({ nowMs }: ViewProps) {
   const { value, failure } = usePolled<UpgradeOverview>(upgradePath, 2000);
   // The upgrade that this page started, and the ID of the upgrade before it (`replaces`). It is displayed until polling
   // returns the new upgrade, because the server may restart before the next poll.
-  const [started, setStarted] = useState<{ readonly upgrade: Upgrade; readonly replaces: string | undefined }>();
-  const upgrade = started !== undefined && started.replaces === value?.upgrade?.id ? started.upgrade : value?.upgrade;
+  const [startedUpgrade, setStartedUpgrade] = useState<{
+    readonly upgrade: Upgrade;
+    readonly replaces: string | undefined;
+  }>();
+  const upgrade =
+    startedUpgrade !== undefined && startedUpgrade.replaces === value?.upgrade?.id
+      ? startedUpgrade.upgrade
+      : value?.upgrade;
   const begin = async (request: object) =>
-    setStarted({ upgrade: await requestUpgrade(request), replaces: value?.upgrade?.id });
+    setStartedUpgrade({ upgrade: await requestUpgrade(request), replaces: value?.upgrade?.id });
   const isBusy = upgrade !== undefined && isRunning(upgrade);
-  const [hasRun, setHasRun] = useState(false);
-  useEffect(() => setHasRun((before) => before || isBusy), [isBusy]);
+  const [hasSeenUpgradeRun, setHasSeenUpgradeRun] = useState(false);
+  useEffect(() => setHasSeenUpgradeRun((before) => before || isBusy), [isBusy]);
   const rollbackAction = useAction();
   const confirmRollback = async ({ version }: Upgrade) => {
     if (await confirmAction({ title: text.rollbackTitle(version), text: text.rollbackText, verb: text.rollback }))
@@ -52,7 +58,7 @@ export function UpgradePage({ nowMs }: ViewProps) {
         subtitle={versions.length > 0 && text.subtitle(versions)}
         back={{ title: strings.title, href: linkTo("servers") }}
       >
-        {hasRun && !isBusy && (
+        {hasSeenUpgradeRun && !isBusy && (
           <button type="button" class="primary" onClick={() => location.reload()}>
             {text.reload}
           </button>

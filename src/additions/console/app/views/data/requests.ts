@@ -19,14 +19,14 @@ export function useQuery<T>(route: string, request: object): Result<T> {
   const body = JSON.stringify(request);
   const [result, setResult] = useState<Result<T> & { readonly body?: string }>({});
   useEffect(() => {
-    const stop = new AbortController();
-    const { signal } = stop;
+    const abortController = new AbortController();
+    const { signal } = abortController;
     const settle = (outcome: Result<T>) => signal.aborted || setResult({ ...outcome, body });
     read<T>(`${dataPath}/${route}`, { method: "POST", body, signal }).then(
       (value) => settle({ value }),
       (error) => settle({ failure: error instanceof ApiFailure ? error : new ApiFailure(0, String(error)) }),
     );
-    return () => stop.abort();
+    return () => abortController.abort();
   }, [route, body]);
   return result.body === body ? result : {};
 }

@@ -53,7 +53,7 @@ export function RestoreForm({ access, scope, cancel }: RestoreFormProps) {
   const [mode, setMode] = useState(claim === undefined ? "missing" : "beside");
   const [newName, setNewName] = useState(`${claim ?? namespace}-restored`);
   const [lastPreview, setLastPreview] = useState<RestorePreview & { readonly choice: string }>();
-  const [allowed, setAllowed] = useState({
+  const [overrides, setOverrides] = useState({
     allowMixed: false,
     allowSecondWriter: false,
     allowNewUsers: false,
@@ -63,11 +63,11 @@ export function RestoreForm({ access, scope, cancel }: RestoreFormProps) {
   const request = {
     ...access,
     ...scope,
-    ...allowed,
+    ...overrides,
     inPlace: mode === "inPlace",
     newName: mode === "beside" ? newName : undefined,
   };
-  const settingsKey = `${mode} ${newName} ${Object.values(allowed)}`;
+  const settingsKey = `${mode} ${newName} ${Object.values(overrides)}`;
   // A preview is valid only for the settings that it was computed with.
   const preview = lastPreview?.choice === settingsKey ? lastPreview : undefined;
   const subject = [path, claim && `volume ${claim}`].filter(Boolean).join(" in ") || `namespace ${namespace}`;
@@ -112,8 +112,12 @@ export function RestoreForm({ access, scope, cancel }: RestoreFormProps) {
         {(["allowMixed", "allowSecondWriter", "allowNewUsers", "fromOtherCluster"] as const).map(
           (name) =>
             // Show the checkbox that overrides a safety check only after a server error has suggested its flag.
-            (allowed[name] || failure?.message.includes(overrideHints[name])) && (
-              <Choice key={name} checked={allowed[name]} set={() => setAllowed({ ...allowed, [name]: !allowed[name] })}>
+            (overrides[name] || failure?.message.includes(overrideHints[name])) && (
+              <Choice
+                key={name}
+                checked={overrides[name]}
+                set={() => setOverrides({ ...overrides, [name]: !overrides[name] })}
+              >
                 {text[name]}
               </Choice>
             ),

@@ -63,7 +63,7 @@ export function Trash({ namespace, nowMs }: ViewProps) {
           <TableHead names={text.columns} />
           <tbody>
             {items.map((item) => {
-              const leftMs = Date.parse(item.expiresAt) - nowMs;
+              const remainingMs = Date.parse(item.expiresAt) - nowMs;
               return (
                 <tr key={item.id}>
                   <td>
@@ -79,8 +79,8 @@ export function Trash({ namespace, nowMs }: ViewProps) {
                   </td>
                   <td data-name={expires}>
                     {item.keptBecause === undefined ? (
-                      <Badge tone={leftMs < dayMs ? "warning" : "neutral"}>
-                        {leftMs > 0 ? strings.within(humanDuration(leftMs)) : text.soon}
+                      <Badge tone={remainingMs < dayMs ? "warning" : "neutral"}>
+                        {remainingMs > 0 ? strings.within(humanDuration(remainingMs)) : text.soon}
                       </Badge>
                     ) : (
                       <>

@@ -126,7 +126,7 @@ function FileFormView({ initial, readSaved, isRedeploy, nowMs, filter }: FileFor
       </button>
     );
   };
-  const bind = (key: "name" | "namespace" | "profiles") => ({
+  const inputProps = (key: "name" | "namespace" | "profiles") => ({
     ...plainTextInputProps,
     value: form[key],
     onInput: ({ currentTarget }: { readonly currentTarget: HTMLInputElement }) =>
@@ -155,13 +155,13 @@ function FileFormView({ initial, readSaved, isRedeploy, nowMs, filter }: FileFor
       <Card title={texts.project}>
         <div class="fields">
           <Field label={texts.name} hint={texts.nameHint}>
-            <input {...bind("name")} maxLength={63} placeholder={inspection?.project} />
+            <input {...inputProps("name")} maxLength={63} placeholder={inspection?.project} />
           </Field>
           <Field label={strings.namespace} hint={texts.namespaceHint}>
-            <input {...bind("namespace")} />
+            <input {...inputProps("namespace")} />
           </Field>
           <Field label={texts.profiles} hint={texts.profilesHint}>
-            <input {...bind("profiles")} />
+            <input {...inputProps("profiles")} />
           </Field>
         </div>
         <DomainFields values={form} set={update} />

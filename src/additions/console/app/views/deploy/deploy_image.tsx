@@ -47,7 +47,7 @@ export function DeployImage({ namespace = "", nowMs }: ViewProps) {
       else setPlan({ request, preview });
     });
   };
-  const bind = (key: keyof ImageForm) => ({
+  const inputProps = (key: keyof ImageForm) => ({
     name: key,
     value: form[key],
     onInput: ({ currentTarget: { value } }: { readonly currentTarget: { readonly value: string } }) => {
@@ -60,26 +60,26 @@ export function DeployImage({ namespace = "", nowMs }: ViewProps) {
       <Card title={texts.app}>
         <div class="fields">
           <Field label={texts.image} error={errors.image}>
-            <input {...plainTextInputProps} {...bind("image")} placeholder="nginx:1.27" />
+            <input {...plainTextInputProps} {...inputProps("image")} placeholder="nginx:1.27" />
           </Field>
           <Field label={texts.name} error={errors.name}>
-            <input {...plainTextInputProps} {...bind("name")} placeholder={appNameOf(form)} />
+            <input {...plainTextInputProps} {...inputProps("name")} placeholder={appNameOf(form)} />
           </Field>
           <Field label={strings.namespace} hint={texts.namespaceHint}>
-            <input {...plainTextInputProps} {...bind("namespace")} placeholder="default" />
+            <input {...plainTextInputProps} {...inputProps("namespace")} placeholder="default" />
           </Field>
         </div>
       </Card>
       <Card title={texts.network}>
         <div class="fields">
           <Field label={texts.port} hint={texts.portHint} error={errors.port}>
-            <input {...plainTextInputProps} {...bind("port")} inputMode="numeric" />
+            <input {...plainTextInputProps} {...inputProps("port")} inputMode="numeric" />
           </Field>
           <Field label={texts.domain} hint={texts.domainHint} error={errors.domain}>
-            <input {...plainTextInputProps} {...bind("domain")} placeholder="app.example.com" />
+            <input {...plainTextInputProps} {...inputProps("domain")} placeholder="app.example.com" />
           </Field>
           <Field label={texts.tls}>
-            <select {...bind("tls")} disabled={form.domain.trim() === ""}>
+            <select {...inputProps("tls")} disabled={form.domain.trim() === ""}>
               {Object.entries(texts.tlsModes).map(([mode, title]) => (
                 <option key={mode} value={mode}>
                   {title}
@@ -91,16 +91,16 @@ export function DeployImage({ namespace = "", nowMs }: ViewProps) {
       </Card>
       <Card title={texts.data}>
         <Field label={texts.environment} hint={texts.environmentHint} error={errors.environment}>
-          <textarea {...plainTextInputProps} {...bind("environment")} rows={4} />
+          <textarea {...plainTextInputProps} {...inputProps("environment")} rows={4} />
         </Field>
         <div class="fields">
           <Field label={texts.mountPath} hint={texts.mountPathHint} error={errors.mountPath}>
-            <input {...plainTextInputProps} {...bind("mountPath")} placeholder="/data" />
+            <input {...plainTextInputProps} {...inputProps("mountPath")} placeholder="/data" />
           </Field>
           <Field label={texts.size} error={errors.sizeGi}>
             <input
               {...plainTextInputProps}
-              {...bind("sizeGi")}
+              {...inputProps("sizeGi")}
               inputMode="numeric"
               disabled={form.mountPath.trim() === ""}
             />

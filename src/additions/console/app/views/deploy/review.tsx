@@ -53,18 +53,20 @@ export function Review({ request, preview, servicesToBuild = [], reverts, nowMs,
   }, [events === undefined]);
   const deploy = async (event: SubmitEvent) => {
     event.preventDefault();
-    const removed = preview.changes.filter(({ action }) => action === "delete" || action === "replace").map(titleOf);
-    const question = { title: texts.confirmTitle, text: texts.confirmText(removed), verb: texts.deploy };
-    if (removed.length > 0 && !(await confirmAction(question))) return;
+    const removedObjects = preview.changes
+      .filter(({ action }) => action === "delete" || action === "replace")
+      .map(titleOf);
+    const question = { title: texts.confirmTitle, text: texts.confirmText(removedObjects), verb: texts.deploy };
+    if (removedObjects.length > 0 && !(await confirmAction(question))) return;
     setEvents([]);
     const hasStarted = await run(async () => {
-      const confirmed = { ...request, ...confirmationOf(preview) };
-      let allEvents = await applyFiles(confirmed, setEvents);
+      const confirmedRequest = { ...request, ...confirmationOf(preview) };
+      let allEvents = await applyFiles(confirmedRequest, setEvents);
       // Some hazards are found only after the images are built, so the preview did not list them. Confirm them now.
       const hazards = servicesToBuild.length > 0 ? hazardsOf(allEvents) : [];
       if (hazards.length > 0 && (await confirmHazards(hazards))) {
-        const allow = [...confirmed.allow, ...hazards.map(({ id }) => id)];
-        allEvents = await applyFiles({ ...confirmed, allow }, setEvents);
+        const allow = [...confirmedRequest.allow, ...hazards.map(({ id }) => id)];
+        allEvents = await applyFiles({ ...confirmedRequest, allow }, setEvents);
       }
       // The server reported no result, for example because it restarted. Preview again to find out what is left to
       // apply.

@@ -27,21 +27,21 @@ export async function followRun(
   let events: readonly ApplyEvent[] = [];
   let hasStarted = false;
   for (let retries = 0; retries < maxRetries; retries++) {
-    const abort = new AbortController();
-    const startSilenceTimer = () => setTimeout(() => abort.abort(), silenceTimeoutMs);
+    const abortController = new AbortController();
+    const startSilenceTimer = () => setTimeout(() => abortController.abort(), silenceTimeoutMs);
     let timer = startSilenceTimer();
     try {
       // If the server has already received this start request, repeating it attaches to the existing run.
-      const request = { method: "POST", signal: abort.signal, ...(hasStarted ? {} : { body }) };
+      const request = { method: "POST", signal: abortController.signal, ...(hasStarted ? {} : { body }) };
       const response = await call(`${deployPath}/${hasStarted ? "follow" : action}${query}`, request);
       hasStarted = true;
-      let received = 0;
+      let receivedCount = 0;
       for await (const line of linesOf(response)) {
         clearTimeout(timer);
         timer = startSilenceTimer();
         retries = 0;
         // Skip the events that were already received, because every response begins with the run's first event.
-        if (line === "" || ++received <= events.length) continue;
+        if (line === "" || ++receivedCount <= events.length) continue;
         const event: ApplyEvent = JSON.parse(line);
         events = [...events, event];
         onEvents?.(events);

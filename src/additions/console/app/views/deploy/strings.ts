@@ -125,10 +125,10 @@ export const strings = {
       unknown: (name: string) => `The state of ${name} is unknown.`,
     },
     failed: "The deployment did not succeed.",
-    lost: (left: number | undefined) =>
-      left === undefined
+    lost: (remainingCount: number | undefined) =>
+      remainingCount === undefined
         ? "The server cannot be reached, so the result is unknown. Preview again to see what is left."
-        : `The server restarted during the deployment. ${left === 0 ? "All changes were applied." : `Deploy again to apply the remaining ${count(left, "change")}.`}`,
+        : `The server restarted during the deployment. ${remainingCount === 0 ? "All changes were applied." : `Deploy again to apply the remaining ${count(remainingCount, "change")}.`}`,
     project: "Open the project",
     actions: { created: "Created", configured: "Changed", unchanged: "Unchanged", deleted: "Deleted" },
     apps: "Apps",
@@ -160,7 +160,7 @@ export const strings = {
     create: "Create",
     several: "Deploy a whole file",
     unknown: (plural: string) => `The cluster has no resource ${plural} that can be created.`,
-    otherKind: (group: string, kind: string) =>
-      `Expected apiVersion ${group} and kind ${kind}. To create another kind, choose it above.`,
+    otherKind: (apiVersion: string, kind: string) =>
+      `Expected apiVersion ${apiVersion} and kind ${kind}. To create another kind, choose it above.`,
   },
 };

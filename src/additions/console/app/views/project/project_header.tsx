@@ -6,14 +6,14 @@ import { resourceOf, verbsOf } from "../../model/actions.ts";
 import type { App, ClusterObjects } from "../../model/apps.ts";
 import { domainsOf, type Project, projectOf, workloadRef } from "../../model/projects.ts";
 import { isAppStopped, isEditable, stopPatch } from "../../model/settings/workload.ts";
-import { strings as shared } from "../../strings.ts";
+import { strings as sharedStrings } from "../../strings.ts";
 import { confirmAction, Icon, Notice, PageHeader, useAction } from "../../ui/index.ts";
 import { confirmHazards } from "../deploy/hazards.tsx";
 import { confirmAndRemove } from "../deploy/removal.tsx";
 import { errorsOf, followRun, hazardsOf, outcomeOf } from "../deploy/run_stream.ts";
 import { updateWorkload } from "../settings/requests.ts";
 import { restartPatch, rollOut } from "../settings/rollout.tsx";
-import { strings as settings } from "../settings/strings.ts";
+import { strings as settingsStrings } from "../settings/strings.ts";
 import { requestSource } from "../sources/source_api.ts";
 import type { SavedFiles } from "./saved_files.tsx";
 import { strings } from "./strings.ts";
@@ -60,7 +60,11 @@ export function ProjectHeader({ project, exactName, cronJobs, sources, saved, is
     if (!source) await forEachApp(restartableApps, (app) => rollOut(app, { patch: () => restartPatch(app) }));
   };
   const setStopped = async (shouldStop: boolean) => {
-    const question = { title: settings.run.stopTitle(name), text: strings.stopText, verb: settings.run.stop };
+    const question = {
+      title: settingsStrings.run.stopTitle(name),
+      text: strings.stopText,
+      verb: settingsStrings.run.stop,
+    };
     if (shouldStop && !(await confirmAction(question))) return;
     if (exactName === undefined)
       return forEachApp(stoppableApps, (app) => updateWorkload(app, (latest) => stopPatch(latest, shouldStop)));
@@ -71,7 +75,7 @@ export function ProjectHeader({ project, exactName, cronJobs, sources, saved, is
     let events = await send();
     const hazards = hazardsOf(events);
     if (hazards.length > 0) {
-      if (!(await confirmHazards(hazards, strings.startAnyway, settings.run.start))) return;
+      if (!(await confirmHazards(hazards, strings.startAnyway, settingsStrings.run.start))) return;
       events = await send(hazards.map(({ id }) => id));
     }
     setNotes(events.flatMap((event) => (event.type === "note" ? event.text : [])));
@@ -105,7 +109,7 @@ export function ProjectHeader({ project, exactName, cronJobs, sources, saved, is
   return (
     <>
       <PageHeader
-        back={{ title: shared.app.all, href: linkTo("apps") }}
+        back={{ title: sharedStrings.app.all, href: linkTo("apps") }}
         title={name}
         subtitle={strings.subtitle(namespace)}
       >
@@ -116,8 +120,8 @@ export function ProjectHeader({ project, exactName, cronJobs, sources, saved, is
           </a>
         )}
         {button("restart", strings.redeploy, redeploy)}
-        {stoppableApps.some(isStopped) && button("play", settings.run.start, () => setStopped(false))}
-        {!stoppableApps.every(isStopped) && button("stop", settings.run.stop, () => setStopped(true))}
+        {stoppableApps.some(isStopped) && button("play", settingsStrings.run.start, () => setStopped(false))}
+        {!stoppableApps.every(isStopped) && button("stop", settingsStrings.run.stop, () => setStopped(true))}
         {button("trash", strings.delete, remove)}
       </PageHeader>
       <Failure failure={failure} />

@@ -12,7 +12,7 @@ import { containersOf } from "../../model/settings/workload.ts";
 import { usesVolume } from "../../model/volumes.ts";
 import { useOrigins } from "../../origins.ts";
 import { useAppUsage } from "../../pod_usage.ts";
-import { strings as shared } from "../../strings.ts";
+import { strings as sharedStrings } from "../../strings.ts";
 import { Empty } from "../../ui/index.ts";
 import type { ViewProps } from "../../view_props.ts";
 import { AddressLink, AppTable, linkToApp } from "../apps.tsx";
@@ -29,10 +29,10 @@ import { strings } from "./strings.ts";
 export function ProjectPage({ cluster, nowMs, rest: [namespace, name] }: ViewProps) {
   const project = projectsOf(cluster.apps).find(({ key }) => key === `${namespace}/${name}`);
   if (project !== undefined) return <ProjectView key={project.key} project={project} cluster={cluster} nowMs={nowMs} />;
-  if (!cluster.loaded) return <p class="loading">{shared.loading}</p>;
+  if (!cluster.loaded) return <p class="loading">{sharedStrings.loading}</p>;
   return (
     <Empty icon="search" title={strings.gone}>
-      <p>{shared.app.goneHint}</p>
+      <p>{sharedStrings.app.goneHint}</p>
     </Empty>
   );
 }

@@ -14,7 +14,7 @@ import { savedNameOf } from "../../model/origins.ts";
 import { pathOf } from "../../model/paths.ts";
 import type { Project } from "../../model/projects.ts";
 import type { Store } from "../../model/settings/entries.ts";
-import { strings as shared } from "../../strings.ts";
+import { strings as sharedStrings } from "../../strings.ts";
 import { Badge, Icon } from "../../ui/index.ts";
 import { parseSavedJson, savedFilesSecretPath, savedRequestOf } from "../deploy/deploy_api.ts";
 import { strings } from "./strings.ts";
@@ -76,7 +76,7 @@ export function SavedDeployments({ history, nowMs }: SavedDeploymentsProps) {
             <summary class="row">
               <Badge tone={isOk ? "good" : "bad"}>{isOk ? strings.succeeded : strings.failed}</Badge>
               <span>
-                {user}, <Age since={at} nowMs={nowMs} /> {shared.ago}
+                {user}, <Age since={at} nowMs={nowMs} /> {sharedStrings.ago}
               </span>
               <Icon name="chevron" />
             </summary>

@@ -15,10 +15,11 @@ import { useReleases } from "./use_releases.ts";
 const tones = { deployed: "good", failed: "bad", unfinished: "warning" } as const;
 
 /** Returns the number of the release that a rollback restored, or else the release's own number. */
-const contentNumber = ({ restores, number }: Release) => restores ?? number;
+const originalReleaseNumber = ({ restores, number }: Release) => restores ?? number;
 
 function canRestore(release: Release, current: Release | undefined): boolean {
-  const isRunning = current?.outcome === "deployed" && contentNumber(current) === contentNumber(release);
+  const isRunning =
+    current?.outcome === "deployed" && originalReleaseNumber(current) === originalReleaseNumber(release);
   return release.outcome === "deployed" && release.isSaved === true && !isRunning;
 }
 

@@ -21,9 +21,9 @@ import { useReleases } from "./use_releases.ts";
 const { rollback: texts } = strings;
 
 /** The page #/rollback/NAMESPACE/TYPE/NAME/NUMBER, which previews a rollback and then runs it. */
-export function RollbackPage({ rest, rest: [namespace = "", type, name = "", digits], nowMs }: ViewProps) {
+export function RollbackPage({ rest, rest: [namespace = "", type, name = "", numberText], nowMs }: ViewProps) {
   const id = { type: type === "manifests" ? type : "compose", namespace, name } as const;
-  const number = Number(digits);
+  const number = Number(numberText);
   const release = useReleases(namespace)(id).find((one) => one.number === number);
   return (
     <div class="deploy">

@@ -38,10 +38,10 @@ export function AddDomain({ app, cluster, secretNames }: AddDomainProps) {
   const { run, isBusy, failure } = useAction();
   const portsId = useId();
   // Preselect a port if it is clearly the app's HTTP port.
-  const { ports, obvious } = portsOf(app);
-  const { issuer, chain, key, port = `${obvious ?? ""}` } = draft;
+  const { ports, obvious: defaultPort } = portsOf(app);
+  const { issuer, chain, key, port = `${defaultPort ?? ""}` } = draft;
   const usesPastedCertificate = issuer === "own" && draft.secretName === "";
-  const bind = (field: keyof Draft) => ({
+  const inputProps = (field: keyof Draft) => ({
     value: field === "port" ? port : draft[field],
     onInput: ({ currentTarget: { value } }: { readonly currentTarget: { readonly value: string } }) => {
       setErrors({});
@@ -90,13 +90,19 @@ export function AddDomain({ app, cluster, secretNames }: AddDomainProps) {
       <form onSubmit={submit}>
         <div class="fields">
           <Field label={texts.columns.host} error={errors.host}>
-            <input {...noTextAssistance} {...bind("host")} required inputMode="url" placeholder="app.example.com" />
+            <input
+              {...noTextAssistance}
+              {...inputProps("host")}
+              required
+              inputMode="url"
+              placeholder="app.example.com"
+            />
           </Field>
           <Field label={texts.port} hint={texts.portHint}>
-            <input {...bind("port")} type="number" required min={1} max={65535} list={portsId} />
+            <input {...inputProps("port")} type="number" required min={1} max={65535} list={portsId} />
           </Field>
           <Field label={texts.tls} hint={texts.issuerHints[issuer]}>
-            <select {...bind("issuer")}>
+            <select {...inputProps("issuer")}>
               {Object.entries(texts.issuers).map(([value, title]) => (
                 <option key={value} value={value}>
                   {title}
@@ -112,7 +118,7 @@ export function AddDomain({ app, cluster, secretNames }: AddDomainProps) {
         </datalist>
         {issuer === "own" && secretNames.length > 0 && (
           <Field label={texts.secret}>
-            <select {...bind("secretName")}>
+            <select {...inputProps("secretName")}>
               <option value="">{texts.pasteCertificate}</option>
               {secretNames.map((name) => (
                 <option key={name}>{name}</option>
@@ -123,10 +129,10 @@ export function AddDomain({ app, cluster, secretNames }: AddDomainProps) {
         {usesPastedCertificate && (
           <div class="fields">
             <Field label={texts.chain} error={errors.chain}>
-              <textarea {...noTextAssistance} {...bind("chain")} rows={5} />
+              <textarea {...noTextAssistance} {...inputProps("chain")} rows={5} />
             </Field>
             <Field label={texts.key} error={errors.key}>
-              <textarea {...noTextAssistance} {...bind("key")} rows={5} />
+              <textarea {...noTextAssistance} {...inputProps("key")} rows={5} />
             </Field>
           </div>
         )}

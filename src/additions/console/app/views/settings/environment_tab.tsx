@@ -36,10 +36,10 @@ function Environment({ app }: { readonly app: App }) {
       resource: { groupVersion: "v1", plural: pluralOf(body.kind) },
       body,
     }));
-    const rollout = await rollOut(app, { patch, objects: objectsToCreate });
-    if (rollout === undefined) return;
+    const rolloutTiming = await rollOut(app, { patch, objects: objectsToCreate });
+    if (rolloutTiming === undefined) return;
     setEdits((current) => current.filter((edit) => !edits.includes(edit)));
-    setOutcome(strings.saved[rollout]);
+    setOutcome(strings.saved[rolloutTiming]);
   };
   const containerVariables = containers.map((container) => ({
     name: container.name,

@@ -71,8 +71,9 @@ export function KeysForm({ kind, name, namespace, app }: KeysFormProps) {
       return;
     }
     try {
-      const rollout = await rollOut(app, { question, before: write, patch: () => restartPatch(app) });
-      if (rollout !== undefined) setOutcome(rollout === "now" ? texts.savedAndRestarted : strings.saved[rollout]);
+      const rolloutTiming = await rollOut(app, { question, before: write, patch: () => restartPatch(app) });
+      if (rolloutTiming !== undefined)
+        setOutcome(rolloutTiming === "now" ? texts.savedAndRestarted : strings.saved[rolloutTiming]);
     } catch (error) {
       if (!isSaved) throw error;
       await restartAction.run(() =>

@@ -84,8 +84,8 @@ function RunCard({ app, stopped }: { readonly app: App; readonly stopped: boolea
   };
   const restart = async () => {
     const question = { ...strings.restart, title: strings.restart.title(app.name) };
-    const rollout = await rollOut(app, { question, patch: () => restartPatch(app) });
-    return rollout && (rollout === "now" ? strings.restart.done : strings.saved[rollout]);
+    const rolloutTiming = await rollOut(app, { question, patch: () => restartPatch(app) });
+    return rolloutTiming && (rolloutTiming === "now" ? strings.restart.done : strings.saved[rolloutTiming]);
   };
   const confirmStop = () =>
     confirmAction({
@@ -97,11 +97,11 @@ function RunCard({ app, stopped }: { readonly app: App; readonly stopped: boolea
     if (stopped || (await confirmStop())) await updateWorkload(app, (latest) => stopPatch(latest, !stopped));
     return undefined;
   };
-  const manifest = (
+  const manifestLink = (
     <a href={linkTo("object", resource.groupVersion, resource.plural, app.namespace, app.name)}>{texts.manifest}</a>
   );
   return (
-    <Card title={texts.title} actions={manifest}>
+    <Card title={texts.title} actions={manifestLink}>
       {autoscaler && <Notice tone="info">{texts.autoscaler(autoscaler.metadata.name)}</Notice>}
       {verbs.includes("scale") && (
         <form class="bar" onSubmit={scale}>
@@ -169,10 +169,10 @@ function ContainerForms({ app }: { readonly app: App }) {
     ]);
   };
   const save = async () => {
-    const rollout = await rollOut(app, { patch: (latest) => fieldsPatch(latest, edits) });
-    if (rollout === undefined) return;
+    const rolloutTiming = await rollOut(app, { patch: (latest) => fieldsPatch(latest, edits) });
+    if (rolloutTiming === undefined) return;
     setEdits((current) => current.filter((edit) => !edits.includes(edit)));
-    setOutcome(strings.saved[rollout]);
+    setOutcome(strings.saved[rolloutTiming]);
   };
   const renderField = (container: Container, field: ContainerField) => (
     <Field key={field} label={texts[field]} error={problemOf(container, field)}>

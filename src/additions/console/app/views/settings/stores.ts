@@ -14,16 +14,16 @@ export function useStores(namespace: string, names: readonly StoreName[]) {
     found: new Map(),
   });
   useEffect(() => {
-    const abort = new AbortController();
+    const abortController = new AbortController();
     const found = new Map<string, Store>();
     let failure: ApiFailure | undefined;
     const load = (path: string) =>
-      read<Store>(withoutQuorum(path), { signal: abort.signal }).then(
+      read<Store>(withoutQuorum(path), { signal: abortController.signal }).then(
         (store) => found.set(path, store),
         (error: ApiFailure) => (failure ??= error.status === 404 ? undefined : error),
       );
-    void Promise.all(paths.map(load)).then(() => abort.signal.aborted || setState({ found, failure }));
-    return () => abort.abort();
+    void Promise.all(paths.map(load)).then(() => abortController.signal.aborted || setState({ found, failure }));
+    return () => abortController.abort();
   }, [paths.join()]);
   return { storeOf: (name: StoreName) => state.found.get(pathOfStore(name)), failure: state.failure };
 }

@@ -24,10 +24,10 @@ export function AddSource({ namespace }: { readonly namespace: string | undefine
   const text = strings.form;
   const form = useSourceForm(emptyForm);
   const [variables, setVariables] = useState<Readonly<Record<string, string>>>({});
-  const [inspected, setInspected] = useState<{ readonly key: string; readonly result: SourceInspection }>();
+  const [lastInspection, setLastInspection] = useState<{ readonly key: string; readonly result: SourceInspection }>();
   const { run, isBusy, failure } = useAction();
   const key = inspectionKeyOf(form.values);
-  const inspection = inspected?.key === key ? inspected.result : undefined;
+  const inspection = lastInspection?.key === key ? lastInspection.result : undefined;
   const isDetected = inspection?.detected !== undefined;
   const hasSettings = isDetected && inspection.detected !== "manifests";
   const submit = (event: SubmitEvent) => {
@@ -35,11 +35,11 @@ export function AddSource({ namespace }: { readonly namespace: string | undefine
     void run(async () => {
       // Send only the visible fields, because hidden ones may have been filled in for another repository.
       const values = hasSettings ? form.values : { ...form.values, host: "", port: "", variables: "" };
-      const shown = Object.entries(variables).filter(([name]) =>
+      const visibleVariables = Object.entries(variables).filter(([name]) =>
         inspection?.variables.some((one) => one.name === name),
       );
-      const request = newSourceOf(values, namespace, Object.fromEntries(shown));
-      if (!isDetected) return setInspected({ key, result: await inspectSource(request) });
+      const request = newSourceOf(values, namespace, Object.fromEntries(visibleVariables));
+      if (!isDetected) return setLastInspection({ key, result: await inspectSource(request) });
       const source = await saveSource("POST", [], request);
       if (source) location.hash = linkTo("sources", source.name);
     });
@@ -59,7 +59,7 @@ export function AddSource({ namespace }: { readonly namespace: string | undefine
           </Field>
         </SourceFields>
       </div>
-      {inspection && <Detected inspection={inspection} />}
+      {inspection && <InspectionCard inspection={inspection} />}
       {hasSettings && (
         <>
           <Variables
@@ -85,10 +85,10 @@ export function AddSource({ namespace }: { readonly namespace: string | undefine
   );
 }
 
-function Detected({ inspection }: { readonly inspection: SourceInspection }) {
+function InspectionCard({ inspection }: { readonly inspection: SourceInspection }) {
   const { detected: texts } = strings;
   const { detected, commit, namespace = "", services, objects, problem } = inspection;
-  const parts =
+  const summaryLines =
     detected === "manifests"
       ? objects.map((object) => objectText(object, namespace))
       : services.map(({ name, isBuilt }) => `${name}: ${isBuilt ? texts.built : texts.image}`);
@@ -107,8 +107,8 @@ function Detected({ inspection }: { readonly inspection: SourceInspection }) {
         </Notice>
       )}
       <ul class="source-list">
-        {parts.map((part) => (
-          <li key={part}>{part}</li>
+        {summaryLines.map((line) => (
+          <li key={line}>{line}</li>
         ))}
       </ul>
     </Card>

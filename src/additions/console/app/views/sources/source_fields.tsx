@@ -9,9 +9,9 @@ import { Choice } from "../data/choice.tsx";
 import { DomainFields } from "../deploy/domain_fields.tsx";
 import { strings } from "./strings.ts";
 
-const switches = ["prune", "autoRollback", "buildsNamedImages"] as const;
+const checkboxKeys = ["prune", "autoRollback", "buildsNamedImages"] as const;
 
-type TextKey = Exclude<keyof SourceForm, (typeof switches)[number] | "keepCredentials">;
+type TextKey = Exclude<keyof SourceForm, (typeof checkboxKeys)[number] | "keepCredentials">;
 
 /** The form's state. A field that the user has not edited shows the current value from `stored`. */
 export function useSourceForm(stored: SourceForm) {
@@ -92,7 +92,7 @@ export function SourceFields({ form: { values, set, input }, source, children }:
             <input {...input("profiles")} />
           </Field>
         </div>
-        {switches.map((key) => (
+        {checkboxKeys.map((key) => (
           <Choice key={key} checked={values[key]} set={(isOn) => set({ [key]: isOn })}>
             {text[key]}
           </Choice>

@@ -67,12 +67,12 @@ interface StateNoticeProps {
 export function StateNotice({ source: { name, pausedBy, state, status }, children }: StateNoticeProps) {
   const { applying, error, rollouts = [] } = status;
   if (pausedBy !== undefined) return <Notice tone="info">{strings.pausedBy(pausedBy)}</Notice>;
-  const building = status.build?.state === "running" ? status.build.commit : undefined;
-  const inProgress = building ?? applying;
-  if (inProgress !== undefined)
+  const commitBeingBuilt = status.build?.state === "running" ? status.build.commit : undefined;
+  const commitInProgress = commitBeingBuilt ?? applying;
+  if (commitInProgress !== undefined)
     return (
       <Notice tone="info">
-        {building ? strings.building : strings.applying} <CommitLine commit={inProgress} />
+        {commitBeingBuilt ? strings.building : strings.applying} <CommitLine commit={commitInProgress} />
       </Notice>
     );
   if (state !== "Failed" || error === undefined)
