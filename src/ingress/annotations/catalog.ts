@@ -17,7 +17,7 @@ export interface Classification {
   readonly implemented?: boolean;
   /** An explanation, shown in parentheses after the annotation's name in events, and in the docs. */
   readonly note?: string;
-  /** Values that request what Wherry does anyway. Ignoring such a value raises no event. */
+  /** Values that match Wherry's fixed behaviour. Ignoring such a value raises no event. */
   readonly noopValues?: RegExp;
   /** Returns why this value restricts access, or undefined if it is harmless. */
   readonly risk?: (value: string) => string | undefined;
