@@ -18,7 +18,7 @@ Needs root, Debian, Docker, and micromamba to install Docker Compose.
 Options:
   --runs N          Runs of each measurement (default: 3)
   --seconds N       Duration of the idle period and of the spinning build step (default: 3)
-  --rest-seconds N  Idle time before memory is measured (default: 40)
+  --rest-seconds N  Idle time before memory is measured (default: 130)
   --megabytes N     Size of a cached layer that stands for the app's dependencies (default: 1)
   --json            Print JSON`;
 
@@ -33,7 +33,7 @@ function parse() {
       options: {
         runs: { type: "string", default: "3" },
         seconds: { type: "string", default: "3" },
-        "rest-seconds": { type: "string", default: "40" },
+        "rest-seconds": { type: "string", default: "130" },
         megabytes: { type: "string", default: "1" },
         json: { type: "boolean", default: false },
         help: { type: "boolean", short: "h", default: false },
