@@ -42,7 +42,7 @@ const nominalSize = { storage: "1Mi" };
 const mergePatch = "application/merge-patch+json";
 
 /**
- * Lists a service's volumes on a node. Reads directly from the API, because a stale cache could hand deleted data to a pod
+ * Lists a service's volumes on a node. Reads directly from the API, because a stale cache could reuse deleted data
  * or an empty volume.
  */
 export async function recordsOf(client: Client, service: ComposeService, node: string): Promise<RecordedVolume[]> {
