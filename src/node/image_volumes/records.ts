@@ -42,8 +42,8 @@ const nominalSize = { storage: "1Mi" };
 const mergePatch = "application/merge-patch+json";
 
 /**
- * Lists a service's volumes on a node. Reads directly from the API, because a stale cache could reuse deleted data
- * or an empty volume.
+ * Lists a service's volumes on a node. Reads directly from the API, because a stale cache could assign deleted data
+ * or an empty volume to a pod.
  */
 export async function recordsOf(client: Client, service: ComposeService, node: string): Promise<RecordedVolume[]> {
   const labelSelector = `${imageVolumeKey},${composeProjectLabel}=${service.project}`;
