@@ -1,0 +1,68 @@
+/** Tests that all volumes of a workload move to another node together, as a group. */
+
+import { expect, setDefaultTimeout, test } from "bun:test";
+import { holdOf } from "../../../kinds/storage/volume_hold.ts";
+import { loadLazyModules } from "../../lazy_modules.test_support.ts";
+import { simulationTimeoutMs } from "../../limits.test_support.ts";
+import { simulate } from "../../simulation.ts";
+import { boot, claim, composeLabels, workload } from "./cluster.test_support.ts";
+
+setDefaultTimeout(simulationTimeoutMs);
+await loadLazyModules();
+
+test("a move includes a workload's local, anonymous and replicated volumes, or changes nothing", () =>
+  simulate(1, async (sim) => {
+    const shop = await boot(sim, 3, { hasDocker: true });
+    const { wherry, attempt, install, apply, sees, volumes, protectedOn, complete, clock } = shop;
+    await install(
+      "one",
+      claim("data"),
+      claim("wal", "replicated"),
+      workload(["data", "wal"], { labels: composeLabels }),
+    );
+    await protectedOn("n2");
+    await wherry("taint node n3 dedicated=other:NoSchedule");
+    expect(await attempt("volume move data --to n3")).toMatchObject({
+      code: 1,
+      text: expect.stringContaining("taint"),
+    });
+    expect(await wherry("volume move wal --to n2")).toMatch(/also moving db\.image\.\w+, data/);
+    await sees("one", "n2");
+    await protectedOn("n1");
+
+    let [currentNode, otherNode] = ["n2", "n1"];
+    for (const [index, killAfterMs] of [300, 900, 1500, 2500].entries()) {
+      await attempt(`volume move data --to ${otherNode}`, { killAfterMs });
+      await clock.advance(index * 100);
+      const isCancelled = index % 2 === 0 && (await attempt("volume move wal --cancel")).text.includes("cancelled");
+      if (!isCancelled) {
+        await wherry(`volume move data --to ${otherNode}`);
+        [currentNode, otherNode] = [otherNode, currentNode];
+      }
+      await sees("one", currentNode);
+      expect((await complete(volumes())).flatMap((volume) => holdOf(volume) ?? [])).toEqual([]);
+      await protectedOn(otherNode);
+    }
+
+    await apply(workload(["data", "wal", "srv"], { labels: composeLabels }));
+    await clock.advance(10_000);
+    expect((await attempt(`volume move data --to ${otherNode}`)).text).toContain("bind mount /opt/shop/srv");
+  }));
+
+test("a move gathers a group's volumes from different nodes even if its workload has no pod", () =>
+  simulate(1, async (sim) => {
+    const { wherry, install, apply, write, sees, clock } = await boot(sim, 3);
+    const pinnedTo = (nodeName: string) => ({ spec: { nodeSelector: { "kubernetes.io/hostname": nodeName } } });
+    await install("one", claim("data"), workload(["data"]));
+    await wherry("delete deployment db");
+    await clock.advance(5000);
+    await apply(claim("wal"), workload(["wal"], pinnedTo("n2")));
+    await write("one");
+    await wherry("delete deployment db");
+    const both = workload(["data", "wal"]);
+    await apply({ ...both, spec: { ...both.spec, replicas: 0 } });
+    await clock.advance(5000);
+    expect(await wherry("volume move data --to n1")).toContain("also moving wal");
+    await wherry("scale deployment db --replicas 1");
+    await sees("one", "n1");
+  }));
