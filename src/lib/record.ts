@@ -7,3 +7,6 @@ export function isRecord(value: unknown): value is Record<string, unknown> {
 export function fieldOf(value: unknown, ...path: readonly string[]): unknown {
   return path.reduce((parent, key) => (isRecord(parent) ? parent[key] : undefined), value);
 }
+
+/** The list at a path of keys. A missing value gives an empty list, and any other value a list of one. */
+export const listAt = (value: unknown, ...path: readonly string[]): unknown[] => [fieldOf(value, ...path) ?? []].flat();

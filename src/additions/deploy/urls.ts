@@ -1,7 +1,7 @@
-import { fieldOf } from "../../lib/record.ts";
+import { fieldOf, listAt } from "../../lib/record.ts";
 import { tlsAnnotation } from "../wherry_api/networking/tls_annotation.ts";
 import type { Bundle } from "./bundle.ts";
-import { isKind, listAt } from "./record/workloads.ts";
+import { isKind } from "./record/workloads.ts";
 
 const maxUrls = 20;
 

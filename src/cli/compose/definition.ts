@@ -3,6 +3,7 @@
 import { ComposeError } from "../../additions/compose/compose_error.ts";
 import type { BuiltImages } from "../../additions/compose/context.ts";
 import { parseEnvFile } from "../../additions/compose/env_file.ts";
+import { composeFileNames, overrideFileNames } from "../../additions/compose/file_names.ts";
 import { normalisedProjectName } from "../../additions/compose/namespace.ts";
 import { type Project, type ProjectOptions, readProject, type Source } from "../../additions/compose/project.ts";
 import type { SavedSettings } from "../../additions/deploy/saved_settings.ts";
@@ -10,13 +11,6 @@ import type { Cli } from "../cli.ts";
 import { absolutePath, directoryOf } from "../path.ts";
 import { projectFiles } from "./files.ts";
 import type { ProjectFlags } from "./project_flags.ts";
-
-/** The default names of the main Compose file and the override file. For each, the first name that exists is used. */
-export const defaultNames = ["compose.yaml", "compose.yml", "docker-compose.yml", "docker-compose.yaml"];
-const overrideNames = ["compose", "docker-compose"].flatMap((base) => [
-  `${base}.override.yml`,
-  `${base}.override.yaml`,
-]);
 
 export interface Definition {
   readonly name: string;
@@ -186,8 +180,8 @@ async function searchUpwards(cli: Cli, directory: string): Promise<string[]> {
       if (await cli.env.disk.exists(path)) return [path];
     return [];
   };
-  const main = await firstExisting(defaultNames);
-  if (main.length > 0) return [...main, ...(await firstExisting(overrideNames))];
+  const main = await firstExisting(composeFileNames);
+  if (main.length > 0) return [...main, ...(await firstExisting(overrideFileNames))];
   return directory === "/" ? [] : searchUpwards(cli, directoryOf(directory));
 }
 

@@ -1,6 +1,7 @@
 /** Reads a Compose project or a Dockerfile app for `wherry deploy`, and finds the app that it updates. */
 import type { BuiltImages } from "../../additions/compose/context.ts";
 import { dockerfileProject } from "../../additions/compose/dockerfile_app.ts";
+import { composeFileNames } from "../../additions/compose/file_names.ts";
 import { normalisedProjectName } from "../../additions/compose/namespace.ts";
 import { readRecord } from "../../additions/deploy/record/store.ts";
 import { appsFrom, readSettings, type SavedSettings } from "../../additions/deploy/saved_settings.ts";
@@ -8,7 +9,6 @@ import type { Cli } from "../cli.ts";
 import {
   checkedProjectName,
   type Definition,
-  defaultNames,
   findSources,
   noFileError,
   type ProjectSources,
@@ -91,7 +91,7 @@ async function composeSources(
   settings: SavedSettings,
 ): Promise<ProjectSources> {
   // Leave the default files to Compose's own search, which also honours COMPOSE_FILE.
-  const isDefault = settings.files === undefined && defaultNames.includes(paths[0] ?? "");
+  const isDefault = settings.files === undefined && composeFileNames.includes(paths[0] ?? "");
   const found = await findSources(
     { ...cli, env: { ...cli.env, workingDirectory: directory } },
     {

@@ -8,12 +8,11 @@ import { eventKind } from "../../../kinds/core/event.ts";
 import { namespaceKind } from "../../../kinds/core/namespace.ts";
 import { serviceKind } from "../../../kinds/core/service.ts";
 import { ingressKind } from "../../../kinds/networking/ingress.ts";
-import { fieldOf } from "../../../lib/record.ts";
+import { fieldOf, listAt } from "../../../lib/record.ts";
 import { heldPortsCondition, portConflictCondition } from "../../wherry_api/networking/held_ports.ts";
 import { hostTakenReason, recordedHosts, rejectionEndedReason } from "../../wherry_api/networking/host_record.ts";
 import type { ObjectRef } from "../manifest.ts";
 import { undefinedIfHidden } from "../record/store.ts";
-import { listAt } from "../record/workloads.ts";
 
 /**
  * The result of a check. "pending" means that the result is not known yet. `mayPass` is true if the problem often

@@ -11,7 +11,7 @@ import { sharesData, writableData } from "../../../kinds/core/pod/writable_data.
 import { podKind } from "../../../kinds/core/pod.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
 import { canonicalJson } from "../../../lib/json/fields.ts";
-import { fieldOf } from "../../../lib/record.ts";
+import { fieldOf, listAt } from "../../../lib/record.ts";
 import { builtImagePrefix } from "../../builds/image_name.ts";
 import { imagePulledReason, imagePullLabel } from "../../wherry_api/deploy/compose_label.ts";
 import type { DeployContext } from "../context.ts";
@@ -20,7 +20,6 @@ import type { Manifest } from "../manifest.ts";
 import { deleteObject } from "../objects.ts";
 import type { Observed } from "../plan/plan.ts";
 import { dataOf, isOwnedBy, type PodTemplate, podTemplateOf } from "../plan/usage.ts";
-import { listAt } from "../record/workloads.ts";
 
 type Spec = PodTemplate["spec"];
 

@@ -1,5 +1,6 @@
 import type { AnyKind } from "../../../kinds/kind.ts";
 import { type Field, type FieldMap, fieldType, type Type } from "../../../kinds/schema.ts";
+import { equalJson } from "../../../lib/json/fields.ts";
 import { isRecord } from "../../../lib/record.ts";
 
 type Values = Readonly<Record<string, unknown>>;
@@ -45,7 +46,7 @@ function addMapPatch(
 ): void {
   const strategy = field?.options.patchStrategy ?? "";
   if (strategy === "replace") {
-    if (!isSameJson(wanted, currentValue)) patch[key] = wanted;
+    if (!equalJson(wanted, currentValue)) patch[key] = wanted;
     return;
   }
   const inner = threeWayPatch(isRecord(original) ? original : undefined, wanted, currentValue, typeOf(field));
@@ -64,7 +65,7 @@ function addListPatch(
   const { patchStrategy = "", patchMergeKey = "" } = field?.options ?? {};
   const before: readonly unknown[] = Array.isArray(original) ? original : [];
   if (!patchStrategy.includes("merge")) {
-    if (!isSameJson(wanted, currentValue)) patch[key] = wanted;
+    if (!equalJson(wanted, currentValue)) patch[key] = wanted;
     return;
   }
   if (patchMergeKey === "") {
@@ -123,18 +124,6 @@ function fieldOf(schema: Type, key: string): Field | undefined {
 
 function typeOf(field: Field | undefined): Type {
   return field === undefined ? { type: "any" } : fieldType(field);
-}
-
-/** Equal as JSON, whatever the order of keys. */
-function isSameJson(a: unknown, b: unknown): boolean {
-  if (a === b) return true;
-  if (Array.isArray(a) && Array.isArray(b))
-    return a.length === b.length && a.every((item, at) => isSameJson(item, b[at]));
-  if (!isRecord(a) || !isRecord(b)) return false;
-  const keys = Object.keys(a);
-  return (
-    keys.length === Object.keys(b).length && keys.every((key) => Object.hasOwn(b, key) && isSameJson(a[key], b[key]))
-  );
 }
 
 /**

@@ -1,9 +1,10 @@
 /** Determines which ports and routes would be opened or closed by applying a Service or an Ingress. Does no I/O. */
 import type { AnyObject } from "../../../client/rest/object.ts";
 import { equalJson } from "../../../lib/json/fields.ts";
-import { fieldOf, isRecord } from "../../../lib/record.ts";
+import { fieldOf, isRecord, listAt } from "../../../lib/record.ts";
 import { closedTarget, portsOf, routesOf } from "../record/exposure.ts";
-import { listAt } from "../record/workloads.ts";
+import { isKind } from "../record/workloads.ts";
+import type { LiveObject } from "./plan.ts";
 
 const withSpec = (object: AnyObject, fields: object): AnyObject => ({
   ...object,
@@ -52,3 +53,8 @@ export function withoutOpenings(next: AnyObject, live: AnyObject): AnyObject {
   });
   return withSpec(next, { rules });
 }
+
+/** Whether the object makes pods reachable from outside the cluster. */
+export const isEntrance = (one: LiveObject): boolean =>
+  isKind(one, "Ingress") ||
+  (isKind(one, "Service") && ["LoadBalancer", "NodePort"].includes(String(fieldOf(one.object, "spec", "type"))));

@@ -2,7 +2,6 @@
  * Classifies the live objects of a deployment that are not in its new files, and decides which of them may be deleted.
  */
 
-import { fieldOf } from "../../../lib/record.ts";
 import { environmentLabel } from "../../wherry_api/deploy/compose_label.ts";
 import { keyOf } from "../manifest.ts";
 import { routesOf } from "../record/exposure.ts";
@@ -126,8 +125,3 @@ export function whyNotPruned({ observed, bundle, options }: Comparison, orphan: 
   const isCreated = entry !== undefined && !entry.isAdopted && entry.uid !== undefined && entry.uid === uid;
   return isCreated && (isSource || appliers.length > 0) ? undefined : "this deployment did not create it";
 }
-
-/** Whether the object makes pods reachable from outside the cluster. */
-export const isEntrance = (one: LiveObject): boolean =>
-  isKind(one, "Ingress") ||
-  (isKind(one, "Service") && ["LoadBalancer", "NodePort"].includes(String(fieldOf(one.object, "spec", "type"))));

@@ -4,10 +4,10 @@
  * the port by that name.
  */
 import type { AnyObject } from "../../../client/rest/object.ts";
-import { isRecord } from "../../../lib/record.ts";
+import { isRecord, listAt } from "../../../lib/record.ts";
 import { imagePortName } from "../../wherry_api/deploy/image_ports.ts";
 import type { Manifest } from "../manifest.ts";
-import { containersOf, findIn, isActive, isKind, listAt } from "../record/workloads.ts";
+import { containersOf, findIn, isActive, isKind } from "../record/workloads.ts";
 import type { Observed } from "./plan.ts";
 import { podTemplateOf, selects } from "./usage.ts";
 

@@ -1,10 +1,10 @@
 /** Edits the volumes and node placement of a workload that was converted from a Compose service. */
 
-import { fieldOf, isRecord } from "../../../lib/record.ts";
+import { fieldOf, isRecord, listAt } from "../../../lib/record.ts";
 import type { Backing } from "../../compose/mounts.ts";
 import type { Manifest } from "../manifest.ts";
 import { cleanPath } from "../record/services.ts";
-import { hostnameLabel, listAt } from "../record/workloads.ts";
+import { hostnameLabel } from "../record/workloads.ts";
 
 type Fields = Record<string, unknown>;
 

@@ -2,7 +2,9 @@
 import type { AnyObject } from "../../../client/rest/object.ts";
 import { fieldOf } from "../../../lib/record.ts";
 import { environmentLabel } from "../../wherry_api/deploy/compose_label.ts";
-import { keyOf, type Manifest, refOf, type Target } from "../manifest.ts";
+import { type Manifest, refOf, type Target } from "../manifest.ts";
+import { targetKey } from "../record/workloads.ts";
+import { isEntrance } from "./entrances.ts";
 import type { KeptObject, LiveObject, Observed, Step } from "./plan.ts";
 import { dependenciesOf, isOwnedBy, podTemplateOf, selects, uses } from "./usage.ts";
 
@@ -11,7 +13,6 @@ export interface RemovalSteps {
   readonly kept: readonly KeptObject[];
 }
 
-const keyOfTarget = (target: Target) => keyOf(refOf(target));
 const titleOf = ({ kind, name }: Target) => `the ${kind.kind} ${name}`;
 const hasPods = ({ object }: LiveObject) => podTemplateOf(object) !== undefined;
 const isNeededBy = (object: AnyObject, user: AnyObject) => uses(user, object) || selects(object, user);
@@ -31,7 +32,7 @@ export function removalSteps(
   { releasesClaims = false }: { readonly releasesClaims?: boolean } = {},
 ): RemovalSteps {
   const kept: KeptObject[] = [];
-  let deleted = [...new Map(candidates.map((one) => [keyOfTarget(one), one])).values()];
+  let deleted = [...new Map(candidates.map((one) => [targetKey(one), one])).values()];
   // Repeat until nothing changes, because a kept object may need other candidates.
   for (let count = -1; count !== kept.length; ) {
     count = kept.length;
@@ -55,8 +56,8 @@ export function removalSteps(
 /** Returns the objects that remain after `gone` is deleted and the garbage collector has deleted its dependents. */
 function withoutDependents(objects: readonly LiveObject[], gone: readonly LiveObject[]): readonly LiveObject[] {
   if (gone.length === 0) return objects;
-  const keys = new Set(gone.map(keyOfTarget));
-  const others = objects.filter((one) => !keys.has(keyOfTarget(one)));
+  const keys = new Set(gone.map(targetKey));
+  const others = objects.filter((one) => !keys.has(targetKey(one)));
   return withoutDependents(
     others,
     others.filter(({ object }) => gone.some((owner) => isOwnedBy(object, owner.object))),
@@ -82,9 +83,9 @@ function dataOwnershipReason(observed: Observed, { object }: LiveObject): string
 }
 
 function releaseSteps(observed: Observed, deleted: readonly LiveObject[]): Step[] {
-  const keys = new Set(deleted.map(keyOfTarget));
+  const keys = new Set(deleted.map(targetKey));
   return claimsIn(observed)
-    .filter((claim) => !keys.has(keyOfTarget(claim)))
+    .filter((claim) => !keys.has(targetKey(claim)))
     .flatMap((target): Step[] => {
       const owners = deleted.filter(({ object }) => deletesClaim(object, target.object));
       const ownerUids = owners.flatMap(({ object }) => object.metadata?.uid ?? []);
@@ -107,8 +108,8 @@ function whyNeeded(
     return "you may not list the pods that could use it";
   const nextUser = applied.find((manifest) => uses(manifest.object, object));
   if (nextUser !== undefined) return `${titleOf(nextUser)} uses it`;
-  const appliedKeys = new Set(applied.map(keyOfTarget));
-  const isApplied = (one: LiveObject) => appliedKeys.has(keyOfTarget(one));
+  const appliedKeys = new Set(applied.map(targetKey));
+  const isApplied = (one: LiveObject) => appliedKeys.has(targetKey(one));
   const current = remaining.filter((one) => !isObsoleteUser(one, object));
   const unchanged = withoutDependents(current, objects.filter(isApplied));
   const selectedWorkload = unchanged.find((one) => selects(object, one.object));
@@ -127,12 +128,6 @@ function isObsoleteUser({ object }: LiveObject, needed: AnyObject): boolean {
   if (needed.metadata?.labels?.[environmentLabel] !== undefined) return false;
   if (object.kind === "Pod") return ["Succeeded", "Failed"].includes(String(fieldOf(object, "status", "phase")));
   return object.kind === "ReplicaSet" && fieldOf(object, "spec", "replicas") === 0;
-}
-
-/** Whether the object makes pods reachable from outside the cluster. */
-function isEntrance({ object }: LiveObject): boolean {
-  if (object.kind !== "Service") return object.kind === "Ingress";
-  return ["LoadBalancer", "NodePort"].includes(String(fieldOf(object, "spec", "type")));
 }
 
 function inDeletionOrder(objects: readonly LiveObject[]): LiveObject[] {
@@ -167,9 +162,9 @@ function prerequisites(
   if (isEntrance(target)) return [];
   if (hasPods(target)) return earlier.filter((one) => dependsOn(one, target));
   const isNetworkPolicy = target.kind.kind === "NetworkPolicy";
-  const userKeys = new Set(objects.filter(({ object }) => isNeededBy(target.object, object)).map(keyOfTarget));
+  const userKeys = new Set(objects.filter(({ object }) => isNeededBy(target.object, object)).map(targetKey));
   return [
-    ...earlier.filter((one) => userKeys.has(keyOfTarget(one)) || (isNetworkPolicy && isEntrance(one))),
-    ...applied.filter((one) => userKeys.has(keyOfTarget(one)) || (isNetworkPolicy && one.kind === target.kind)),
+    ...earlier.filter((one) => userKeys.has(targetKey(one)) || (isNetworkPolicy && isEntrance(one))),
+    ...applied.filter((one) => userKeys.has(targetKey(one)) || (isNetworkPolicy && one.kind === target.kind)),
   ];
 }

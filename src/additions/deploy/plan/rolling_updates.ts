@@ -7,14 +7,14 @@
 
 import type { AnyObject } from "../../../client/rest/object.ts";
 import { equalJson } from "../../../lib/json/fields.ts";
-import { fieldOf, isRecord } from "../../../lib/record.ts";
+import { fieldOf, isRecord, listAt } from "../../../lib/record.ts";
 import { builtImagePrefix } from "../../builds/image_name.ts";
 import { portsGuessedFrom } from "../../compose/well_known_ports.ts";
 import type { Bundle } from "../bundle.ts";
 import type { Manifest } from "../manifest.ts";
 import { lastApplied } from "../patch/last_applied.ts";
 import { imageVolumeClaims } from "../record/services.ts";
-import { containersOf, findIn, isKind, listAt } from "../record/workloads.ts";
+import { containersOf, findIn, isKind } from "../record/workloads.ts";
 import { withNamedPort, withNamedTargets } from "./named_ports.ts";
 import type { Observed } from "./plan.ts";
 import { dataOf, isOwnedBy, podTemplateOf, selects } from "./usage.ts";

@@ -4,12 +4,12 @@
  */
 
 import { sharesData } from "../../../kinds/core/pod/writable_data.ts";
-import { fieldOf } from "../../../lib/record.ts";
+import { fieldOf, listAt } from "../../../lib/record.ts";
 import { objectName } from "../../compose/names.ts";
 import { isFinished, isStopped, startPatch, stopPatch } from "../execute/stopped.ts";
 import { keyOf } from "../manifest.ts";
 import { lastApplied } from "../patch/last_applied.ts";
-import { isActive, isKind, isServiceOf, listAt, targetKey } from "../record/workloads.ts";
+import { isActive, isKind, isServiceOf, targetKey } from "../record/workloads.ts";
 import { oneOffHazards } from "./hazards/writer_one_off.ts";
 import { startHazards } from "./hazards/writer_start.ts";
 import type { LiveObject, Observed, Plan } from "./plan.ts";

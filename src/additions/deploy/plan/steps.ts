@@ -6,8 +6,8 @@ import { fieldOf } from "../../../lib/record.ts";
 import { type Manifest, refOf } from "../manifest.ts";
 import { containersOf, isActive, isKind, isTopWorkload } from "../record/workloads.ts";
 import type { Comparison } from "./comparison.ts";
-import { closesPortOrRoute, onlyRenamesHost, opensPortOrRoute, withoutOpenings } from "./entrances.ts";
-import { isEntrance, type Leftovers } from "./leftovers.ts";
+import { closesPortOrRoute, isEntrance, onlyRenamesHost, opensPortOrRoute, withoutOpenings } from "./entrances.ts";
+import type { Leftovers } from "./leftovers.ts";
 import type { LiveObject, Step } from "./plan.ts";
 import { backendNames, selects } from "./usage.ts";
 

@@ -8,7 +8,7 @@ import type { PodSpec } from "../../../kinds/core/pod/spec.ts";
 import { writableData } from "../../../kinds/core/pod/writable_data.ts";
 import { matchesMap, matchesSelector } from "../../../kinds/meta/label_selector.ts";
 import type { DeepReadonly } from "../../../kinds/schema.ts";
-import { fieldOf, isRecord } from "../../../lib/record.ts";
+import { fieldOf, isRecord, listAt } from "../../../lib/record.ts";
 import { dependsOnAnnotation } from "../../compose/context.ts";
 import { composeProjectLabel, imageVolumeOf } from "../../wherry_api/storage/image_volumes.ts";
 
@@ -44,7 +44,6 @@ export function dataOf(object: AnyObject): string[] {
 }
 
 const nameOf = (object: AnyObject) => object.metadata?.name ?? "";
-const listAt = (value: unknown, ...path: readonly string[]): unknown[] => [fieldOf(value, ...path) ?? []].flat();
 
 /**
  * Whether both objects are in the same namespace. An object converted from Compose has no namespace yet, so it matches

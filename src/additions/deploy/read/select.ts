@@ -1,5 +1,6 @@
 /** Selects the Compose files, the manifests or the Dockerfile to deploy from a set of uploaded files. */
 import { posix } from "node:path";
+import { composeFileNames, overrideFileNames } from "../../compose/file_names.ts";
 import { DeployError } from "../context.ts";
 import type { DeployInput, FileTree, InputType } from "./input.ts";
 import { looksLikeComposeFile } from "./text.ts";
@@ -16,13 +17,6 @@ export interface Selection {
 
 /** The directory has no Compose file, and no manifests that can be applied as they are. */
 class NothingToApply extends DeployError {}
-
-/** The default Compose file names, in Docker Compose's order of preference. */
-const composeNames = ["compose.yaml", "compose.yml", "docker-compose.yml", "docker-compose.yaml"];
-const overrideNames = ["compose", "docker-compose"].flatMap((name) => [
-  `${name}.override.yml`,
-  `${name}.override.yaml`,
-]);
 
 const typeTexts = { compose: "is a Compose project", manifests: "consists of manifests" };
 
@@ -52,7 +46,7 @@ export function selectInput({ files, paths = [], type, isDockerfileApp, host }: 
     isDockerfileApp: true,
   });
   if (namesDockerfile || isDockerfileApp)
-    return dockerfileApp(composeNames.map((name) => posix.join(path, name)).find((name) => files.has(name)));
+    return dockerfileApp(composeFileNames.map((name) => posix.join(path, name)).find((name) => files.has(name)));
   try {
     const selection = selectFiles(files, paths);
     const [first = ""] = selection.paths;
@@ -103,9 +97,9 @@ function selectDirectory(files: FileTree, directory: string, requiredType: Input
   const prefix = directory === "" ? "" : `${directory}/`;
   const existingPaths = (names: readonly string[]) =>
     names.map((name) => prefix + name).filter((path) => files.has(path));
-  const [main] = existingPaths(composeNames);
+  const [main] = existingPaths(composeFileNames);
   if (main !== undefined && requiredType !== "manifests")
-    return { type: "compose", paths: [main, ...existingPaths(overrideNames).slice(0, 1)], notes: [] };
+    return { type: "compose", paths: [main, ...existingPaths(overrideFileNames).slice(0, 1)], notes: [] };
   const pathsInDirectory = [...files.keys()].filter((path) => path.startsWith(prefix)).sort();
   if (pathsInDirectory.length === 0 && directory !== "") throw new DeployError(`the path ${directory} does not exist`);
   const candidates = pathsInDirectory.filter(
@@ -116,7 +110,7 @@ function selectDirectory(files: FileTree, directory: string, requiredType: Input
     throw new NothingToApply(
       `${template} needs ${template.endsWith("Chart.yaml") ? "Helm" : "Kustomize"}, which Wherry does not run: deploy the rendered manifests instead`,
     );
-  const composeFiles = main === undefined ? [] : existingPaths([...composeNames, ...overrideNames]);
+  const composeFiles = main === undefined ? [] : existingPaths([...composeFileNames, ...overrideFileNames]);
   const manifests = candidates.filter(
     (path) => !composeFiles.includes(path) && looksLikeManifest(decodeLeniently(files, path)),
   );

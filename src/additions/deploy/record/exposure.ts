@@ -3,9 +3,8 @@
  * stored and compared.
  */
 import type { AnyObject } from "../../../client/rest/object.ts";
-
-import { fieldOf, isRecord } from "../../../lib/record.ts";
-import { containersOf, listAt } from "./workloads.ts";
+import { fieldOf, isRecord, listAt } from "../../../lib/record.ts";
+import { containersOf } from "./workloads.ts";
 
 const portText = (address: unknown, port: unknown, protocol: unknown) =>
   `${address || "0.0.0.0"}:${port}/${String(protocol ?? "TCP").toLowerCase()}`;

@@ -1,8 +1,7 @@
 /** Uses an object's managedFields to find the tools that have applied it. */
 import type { AnyObject } from "../../../client/rest/object.ts";
-import { fieldOf } from "../../../lib/record.ts";
+import { fieldOf, listAt } from "../../../lib/record.ts";
 import { lastAppliedAnnotation } from "../patch/last_applied.ts";
-import { listAt } from "./workloads.ts";
 
 export const isGitManager = (manager: string): boolean => manager.endsWith(" (Git)");
 export const isRollbackManager = (manager: string): boolean => manager.endsWith(" (rollback)");

@@ -23,7 +23,7 @@ import { isForbidden } from "../../../kinds/meta/status_error.ts";
 import { ingressKind } from "../../../kinds/networking/ingress.ts";
 import { networkPolicyKind } from "../../../kinds/networking/network_policy.ts";
 import { KindRegistry } from "../../../kinds/registry.ts";
-import { fieldOf } from "../../../lib/record.ts";
+import { fieldOf, listAt } from "../../../lib/record.ts";
 import { composeProjectLabel } from "../../wherry_api/deploy/compose_label.ts";
 import { secretOfSource } from "../../wherry_api/deploy/source_secret.ts";
 import { valuesLabel } from "../../wherry_api/deploy/values_label.ts";
@@ -44,7 +44,7 @@ import { dataKey, mountsOf } from "./services.ts";
 import { asReleased, listRecords, readRecord, recordName } from "./store.ts";
 import { unrecordedSources } from "./unrecorded_sources.ts";
 import { keyReferenceOf } from "./variables.ts";
-import { containersOf, isActive, isTopWorkload, listAt, targetKey } from "./workloads.ts";
+import { containersOf, isActive, isTopWorkload, targetKey } from "./workloads.ts";
 
 /** The workload kinds that are checked for writing to the same data. */
 const writerKinds = [deploymentKind, daemonSetKind, statefulSetKind, jobKind];

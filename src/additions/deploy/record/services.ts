@@ -3,7 +3,7 @@
  * deployment record. A mount's `backing` is the storage behind it, such as a PVC or a host directory.
  */
 
-import { fieldOf, isRecord } from "../../../lib/record.ts";
+import { fieldOf, isRecord, listAt } from "../../../lib/record.ts";
 import type { Backing } from "../../compose/mounts.ts";
 import { composeSettingsOf } from "../../wherry_api/deploy/compose_settings.ts";
 import { imageVolumeOf } from "../../wherry_api/storage/image_volumes.ts";
@@ -13,7 +13,7 @@ import { backendNames, podTemplateOf, selects } from "../plan/usage.ts";
 import { accessRules, portsOf, routesOf } from "./exposure.ts";
 import type { RecordedMount, RecordedService } from "./record.ts";
 import { variablesOf } from "./variables.ts";
-import { type Container, containersOf, hostnameLabel, isKind, listAt, projectOf, replicasOf } from "./workloads.ts";
+import { type Container, containersOf, hostnameLabel, isKind, projectOf, replicasOf } from "./workloads.ts";
 
 /** Matches system paths of the host, which do not count as a service's data. */
 const systemPaths =

@@ -3,9 +3,9 @@
  * stored or shown.
  */
 import type { AnyObject } from "../../../client/rest/object.ts";
-import { fieldOf, isRecord } from "../../../lib/record.ts";
+import { fieldOf, isRecord, listAt } from "../../../lib/record.ts";
 import type { LiveObject } from "../plan/plan.ts";
-import { type Container, findIn, listAt } from "./workloads.ts";
+import { type Container, findIn } from "./workloads.ts";
 
 /** Returns the decoded key-value pairs of a Secret or a ConfigMap. */
 export function valuesIn(object: AnyObject): Map<string, string> {

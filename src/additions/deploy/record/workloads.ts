@@ -1,6 +1,6 @@
 /** Helpers for reading workload fields during deploy planning. They accept manifests and live objects. */
 import type { AnyObject } from "../../../client/rest/object.ts";
-import { fieldOf } from "../../../lib/record.ts";
+import { fieldOf, listAt } from "../../../lib/record.ts";
 import { composeProjectLabel } from "../../wherry_api/deploy/compose_label.ts";
 import { isFinished, isStopped } from "../execute/stopped.ts";
 import { keyOf, refOf, type Target } from "../manifest.ts";
@@ -13,7 +13,6 @@ export const isKind = ({ kind }: Target, ...kinds: readonly string[]): boolean =
 /** Whether a Compose service can run as this kind. Accepts any value with a `kind` string. */
 export const isWorkload = ({ kind = "" }: { readonly kind?: string | undefined }): boolean =>
   ["Deployment", "DaemonSet", "Job"].includes(kind);
-export const listAt = (value: unknown, ...path: readonly string[]): unknown[] => [fieldOf(value, ...path) ?? []].flat();
 
 export function findIn<T extends Target>(
   objects: readonly T[],

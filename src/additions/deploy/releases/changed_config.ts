@@ -2,13 +2,13 @@
  * Finds the workloads whose variables or files a rollback of manifests changes. Their pods must be restarted, because
  * Kubernetes does not restart pods for a changed ConfigMap or Secret. Pure.
  */
-import { fieldOf } from "../../../lib/record.ts";
+import { fieldOf, listAt } from "../../../lib/record.ts";
 import type { Manifest } from "../manifest.ts";
 import { lastApplied } from "../patch/last_applied.ts";
 import type { LiveObject } from "../plan/plan.ts";
 import { podTemplateOf, uses } from "../plan/usage.ts";
 import { keyReferenceOf, valuesIn } from "../record/variables.ts";
-import { containersOf, findIn, isKind, listAt } from "../record/workloads.ts";
+import { containersOf, findIn, isKind } from "../record/workloads.ts";
 
 export const isConfig = (one: LiveObject): boolean => isKind(one, "ConfigMap", "Secret");
 

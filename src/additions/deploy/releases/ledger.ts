@@ -3,11 +3,10 @@ import type { RestClient } from "../../../client/rest/api_connection.ts";
 import { findObject, readAnyList } from "../../../client/rest/object.ts";
 import { configMapKind } from "../../../kinds/core/config_map.ts";
 import { isConflict } from "../../../kinds/meta/status_error.ts";
-import { fieldOf } from "../../../lib/record.ts";
+import { fieldOf, listAt } from "../../../lib/record.ts";
 import { recordLabel, releasesKey } from "../record/keys.ts";
 import type { DeploymentId } from "../record/record.ts";
 import { recordPath } from "../record/store.ts";
-import { listAt } from "../record/workloads.ts";
 import { keptImages, keptReleases, parseReleases, type Release } from "./release.ts";
 
 const maxAttempts = 5;

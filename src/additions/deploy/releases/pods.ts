@@ -8,13 +8,13 @@ import { statefulSetKind } from "../../../kinds/apps/stateful_set.ts";
 import { cronJobKind } from "../../../kinds/batch/cron_job.ts";
 import { jobKind } from "../../../kinds/batch/job.ts";
 import { podKind } from "../../../kinds/core/pod.ts";
-import { fieldOf } from "../../../lib/record.ts";
+import { fieldOf, listAt } from "../../../lib/record.ts";
 import { hasCompleted } from "../../wherry_api/deploy/compose_settings.ts";
 import { refOf } from "../manifest.ts";
 import type { LiveObject } from "../plan/plan.ts";
 import { isOwnedBy, podTemplateOf } from "../plan/usage.ts";
 import { LiveObjects } from "../record/live_objects.ts";
-import { containersOf, isKind, listAt, projectOf } from "../record/workloads.ts";
+import { containersOf, isKind, projectOf } from "../record/workloads.ts";
 import { type Release, ReleaseImage } from "./release.ts";
 import { titleOfObject } from "./scope.ts";
 

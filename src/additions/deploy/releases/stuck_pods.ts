@@ -5,11 +5,11 @@
 import type { AnyObject } from "../../../client/rest/object.ts";
 import { podKind } from "../../../kinds/core/pod.ts";
 import { isConflict, isForbidden, isNotFound } from "../../../kinds/meta/status_error.ts";
-import { fieldOf } from "../../../lib/record.ts";
+import { fieldOf, listAt } from "../../../lib/record.ts";
 import type { DeployContext } from "../context.ts";
 import type { Manifest } from "../manifest.ts";
 import { deleteObject } from "../objects.ts";
-import { findIn, isKind, listAt } from "../record/workloads.ts";
+import { findIn, isKind } from "../record/workloads.ts";
 import { waitForObject } from "../wait.ts";
 import { isPodReady, listWorkloads, podsOf } from "./pods.ts";
 

@@ -4,7 +4,7 @@
  */
 import type { AnyObject } from "../../../client/rest/object.ts";
 import { equalJson } from "../../../lib/json/fields.ts";
-import { fieldOf } from "../../../lib/record.ts";
+import { fieldOf, listAt } from "../../../lib/record.ts";
 import { hasProblem } from "../../diagnosis/diagnosis.ts";
 import { keyOf, type ObjectRef, refOf } from "../manifest.ts";
 import { lastApplied } from "../patch/last_applied.ts";
@@ -12,7 +12,7 @@ import type { LiveObject } from "../plan/plan.ts";
 import { dataOf, podTemplateOf, uses } from "../plan/usage.ts";
 import type { Change } from "../preview.ts";
 import { imageVolumeClaims } from "../record/services.ts";
-import { containersOf, findIn, isKind, listAt, projectOf } from "../record/workloads.ts";
+import { containersOf, findIn, isKind, projectOf } from "../record/workloads.ts";
 import { containerStatuses, imageIdOf, isOneShotStep, isPodReady, podsOf } from "./pods.ts";
 import type { Release } from "./release.ts";
 import { titleOfObject } from "./scope.ts";

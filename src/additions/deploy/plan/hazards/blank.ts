@@ -4,11 +4,11 @@
  * stored description of the previous deploy.
  */
 
-import { fieldOf } from "../../../../lib/record.ts";
+import { fieldOf, listAt } from "../../../../lib/record.ts";
 import { isHiddenArgument } from "../../../compose/context.ts";
 import { domainId, generatorOf } from "../../../compose/coolify.ts";
 import { keyReferenceOf, valuesIn, variablesOf } from "../../record/variables.ts";
-import { containersOf, isKind, isTopWorkload, listAt } from "../../record/workloads.ts";
+import { containersOf, isKind, isTopWorkload } from "../../record/workloads.ts";
 import { type Comparison, hazard, type ServiceChange, titleOfService } from "../comparison.ts";
 import type { Hazard } from "../hazard.ts";
 

@@ -3,10 +3,10 @@
  * a Compose project's external secret or config does not exist. Whole objects need no check here, because
  * ../removal_steps.ts never deletes an object that is in use.
  */
-import { fieldOf } from "../../../../lib/record.ts";
+import { fieldOf, listAt } from "../../../../lib/record.ts";
 import { lastApplied } from "../../patch/last_applied.ts";
 import { keyReferenceOf, valuesIn } from "../../record/variables.ts";
-import { containersOf, findIn, isKind, isTopWorkload, listAt, targetKey } from "../../record/workloads.ts";
+import { containersOf, findIn, isKind, isTopWorkload, targetKey } from "../../record/workloads.ts";
 import { type Comparison, hazard } from "../comparison.ts";
 import type { Hazard } from "../hazard.ts";
 import type { LiveObject } from "../plan.ts";

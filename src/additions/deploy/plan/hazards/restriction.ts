@@ -2,7 +2,7 @@
  * Detects a deploy that would remove a NetworkPolicy, an IP allow-list or Ingress authentication from a service that
  * stays reachable.
  */
-import { fieldOf, isRecord } from "../../../../lib/record.ts";
+import { fieldOf, isRecord, listAt } from "../../../../lib/record.ts";
 import { keyOf, type Manifest } from "../../manifest.ts";
 import { lastApplied } from "../../patch/last_applied.ts";
 import {
@@ -14,7 +14,7 @@ import {
   portsOf,
   routesOf,
 } from "../../record/exposure.ts";
-import { isKind, isTopWorkload, listAt, targetKey } from "../../record/workloads.ts";
+import { isKind, isTopWorkload, targetKey } from "../../record/workloads.ts";
 import { type Comparison, hazard } from "../comparison.ts";
 import type { Hazard } from "../hazard.ts";
 import type { LiveObject } from "../plan.ts";

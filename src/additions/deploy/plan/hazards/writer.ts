@@ -4,9 +4,9 @@
  * was removed from the files but still exists.
  */
 
+import { listAt } from "../../../../lib/record.ts";
 import { stoppedKey } from "../../../wherry_api/deploy/compose_label.ts";
 import type { Manifest } from "../../manifest.ts";
-
 import type { RecordedMount } from "../../record/record.ts";
 import { containsData, dataKey, isSameBacking, mountsOf, overlapsData } from "../../record/services.ts";
 import {
@@ -16,7 +16,6 @@ import {
   isKind,
   isServiceOf,
   isTopWorkload,
-  listAt,
   projectOf,
   targetKey,
 } from "../../record/workloads.ts";

@@ -6,11 +6,11 @@
 import type { AnyObject } from "../../../../client/rest/object.ts";
 import { sharesData } from "../../../../kinds/core/pod/writable_data.ts";
 import { equalJson } from "../../../../lib/json/fields.ts";
-import { fieldOf } from "../../../../lib/record.ts";
+import { fieldOf, listAt } from "../../../../lib/record.ts";
 import { oneOffCopyLabel, oneOffLabel } from "../../../wherry_api/deploy/compose_label.ts";
 import { isFinished } from "../../execute/stopped.ts";
 import { lastApplied } from "../../patch/last_applied.ts";
-import { containersOf, isActive, isKind, isTopWorkload, listAt, projectOf } from "../../record/workloads.ts";
+import { containersOf, isActive, isKind, isTopWorkload, projectOf } from "../../record/workloads.ts";
 import { type Comparison, hazard } from "../comparison.ts";
 import type { Hazard } from "../hazard.ts";
 import type { LiveObject } from "../plan.ts";
