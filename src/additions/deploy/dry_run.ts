@@ -15,7 +15,6 @@ import { missingRights, observationRights, type Right } from "./compose/rights.t
 import { type DeployContext, DeployError } from "./context.ts";
 import { digestOf } from "./digest.ts";
 import { ownersWithUids } from "./execute/deletion.ts";
-import { hasFailed } from "./execute/dependencies.ts";
 import { resumptionOf } from "./execute/stopped.ts";
 import { causeOf, failureTexts, missingRight } from "./failure_text.ts";
 import { type FieldChange, fieldChanges } from "./field_diff.ts";
@@ -28,6 +27,7 @@ import { podTemplateOf } from "./plan/usage.ts";
 import type { Change, Preview, PreviewOptions } from "./preview_types.ts";
 import { missingMembership } from "./record/membership.ts";
 import { isWorkload } from "./record/workloads.ts";
+import { hasJobFailed } from "./workload_status.ts";
 
 /** How the executor performs an `apply` step. */
 export interface Decision {
@@ -265,7 +265,7 @@ class DryRun {
     if (live.metadata?.deletionTimestamp !== undefined) return podTemplateOf(live) !== undefined;
     if (this.#planToCheck.project === undefined) return false;
     // Applying again retries a failed Job, because the cause may have been external.
-    if (kind.kind === "Job") return mustRecreate || hasFailed(live);
+    if (kind.kind === "Job") return mustRecreate || hasJobFailed(live);
     const isHeadless = (service: AnyObject) => fieldOf(service, "spec", "clusterIP") === "None";
     return kind.kind === "Service" && isHeadless(live) !== isHeadless(object);
   }

@@ -5,8 +5,8 @@ import { seconds } from "../../additions/compose/units.ts";
 import { findLastingExit, isOnLostNode, lostNodeText } from "../../additions/deploy/execute/outcome.ts";
 import { isFinished, isStopped } from "../../additions/deploy/execute/stopped.ts";
 import { startsFirst } from "../../additions/deploy/plan/rolling_updates.ts";
+import { isStatusCurrent, replicaCountsOf } from "../../additions/deploy/workload_status.ts";
 import { sleep } from "../../env/clock.ts";
-import { daemonSetKind } from "../../kinds/apps/daemon_set.ts";
 import { jobKind } from "../../kinds/batch/job.ts";
 import { fieldOf } from "../../lib/record.ts";
 import type { Cli } from "../cli.ts";
@@ -45,13 +45,9 @@ export function startPeriodMs({ definition }: Target, name: string): number {
 
 /** Whether all pods have the workload's current template. */
 function isRolledOut({ kind, object }: ProjectObject, podCount: number): boolean {
-  const status = (key: string) => Number(fieldOf(object, "status", key) ?? 0);
   if (kind === jobKind) return podCount > 0;
-  const [wanted, updated] =
-    kind === daemonSetKind
-      ? [status("desiredNumberScheduled"), status("updatedNumberScheduled")]
-      : [Number(fieldOf(object, "spec", "replicas")), status("updatedReplicas")];
-  return status("observedGeneration") === object.metadata?.generation && updated === wanted && podCount === wanted;
+  const { desired, updated } = replicaCountsOf(object, kind.kind);
+  return isStatusCurrent(object) && updated === desired && podCount === desired;
 }
 
 function verdictOf(

@@ -6,6 +6,7 @@ import type { Manifest } from "../manifest.ts";
 import { dependenciesOf } from "../plan/usage.ts";
 import { isWorkload } from "../record/workloads.ts";
 import { waitForObject } from "../wait.ts";
+import { hasJobFailed, isStatusCurrent, replicaCountsOf } from "../workload_status.ts";
 import { awaitOutcome, type Workload, workloadOutcome } from "./outcome.ts";
 
 export interface UnmetDependency {
@@ -85,7 +86,7 @@ async function waitForCondition(
     async (live) => {
       // A dependency that shares a pod with a service later in the plan does not exist yet, which is not a failure. A
       // dependency that is deleted during the wait counts as failed.
-      isFailed = live === undefined ? hasReportedWait : hasFailed(live);
+      isFailed = live === undefined ? hasReportedWait : hasJobFailed(live);
       if (live === undefined || isFailed || isMet(live, needsCompletion)) return true;
       if (!hasReportedWait)
         await context.report({ type: "progress", text: `waiting for ${name}, which ${dependent} depends on` });
@@ -104,15 +105,7 @@ function isMet(workload: AnyObject, needsCompletion: boolean): boolean {
       count("succeeded") >= Number(fieldOf(workload, "spec", "completions") ?? 1) ||
       (!needsCompletion && count("ready") > 0)
     );
-  const [all, updated, available] =
-    workload.kind === "DaemonSet"
-      ? [count("currentNumberScheduled"), count("updatedNumberScheduled"), count("numberAvailable")]
-      : [count("replicas"), count("updatedReplicas"), count("availableReplicas")];
+  const { total, updated, available } = replicaCountsOf(workload);
   // Pods of the previous version do not count.
-  return count("observedGeneration") === workload.metadata?.generation && available > all - updated;
-}
-
-export function hasFailed(job: AnyObject | undefined): boolean {
-  const conditions = [fieldOf(job, "status", "conditions")].flat();
-  return conditions.some((one) => fieldOf(one, "type") === "Failed" && fieldOf(one, "status") === "True");
+  return isStatusCurrent(workload) && available > total - updated;
 }

@@ -20,6 +20,7 @@ import type { Manifest } from "../manifest.ts";
 import { deleteObject } from "../objects.ts";
 import type { Observed } from "../plan/plan.ts";
 import { dataOf, isOwnedBy, type PodTemplate, podTemplateOf } from "../plan/usage.ts";
+import { isPodReady } from "../workload_status.ts";
 
 type Spec = PodTemplate["spec"];
 
@@ -88,10 +89,9 @@ function nodesWithReadyPods(
 ): string[] {
   const isOld = (pod: AnyObject) =>
     live === undefined ? sharesData(dataOf(pod), writableData(spec)) : isOwnedBy(pod, live);
-  const isReady = (one: unknown) => fieldOf(one, "type") === "Ready" && fieldOf(one, "status") === "True";
   const names = objects
     .filter((one) => one.kind.kind === "Pod" && one.namespace === namespace && isOld(one.object))
-    .filter(({ object }) => listAt(object, "status", "conditions").some(isReady))
+    .filter(({ object }) => isPodReady(object))
     .map(({ object }) => String(fieldOf(object, "spec", "nodeName")));
   return [...new Set(names)].slice(0, maxNodes);
 }

@@ -4,11 +4,11 @@
  */
 import { resourcePath } from "../../../client/rest/api_connection.ts";
 import { type AnyObject, findObject } from "../../../client/rest/object.ts";
-import { fieldOf } from "../../../lib/record.ts";
 import type { DeployContext } from "../context.ts";
 import { type CheckedPlan, liveObject } from "../dry_run.ts";
 import { keyOf, type Manifest, refOf } from "../manifest.ts";
 import { waitForObject } from "../wait.ts";
+import { isStatusCurrent, replicaCountsOf } from "../workload_status.ts";
 import { awaitOutcome, findLastingExit, hasExitedContainer, workloadOutcome } from "./outcome.ts";
 
 const [progressMessageDelayMs, defaultTimeoutMs] = [5000, 5 * 60_000];
@@ -22,12 +22,8 @@ const replacementTimeoutMs = 30_000;
  */
 function hasOnlyCurrentPods(workload: AnyObject | undefined): boolean {
   if (workload === undefined || workload.kind === "Job") return true;
-  const count = (key: string) => Number(fieldOf(workload, "status", key) ?? 0);
-  const [all, updated] =
-    workload.kind === "DaemonSet"
-      ? [count("currentNumberScheduled"), count("updatedNumberScheduled")]
-      : [count("replicas"), count("updatedReplicas")];
-  return count("observedGeneration") === workload.metadata?.generation && all === updated;
+  const { total, updated } = replicaCountsOf(workload);
+  return isStatusCurrent(workload) && total === updated;
 }
 
 /** Fields whose change does not alter what the pods do: the replica count, and the annotations for routing labels. */

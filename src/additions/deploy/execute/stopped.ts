@@ -7,6 +7,7 @@ import { fieldOf } from "../../../lib/record.ts";
 import { stoppedKey } from "../../wherry_api/deploy/compose_label.ts";
 import type { FieldChange } from "../field_diff.ts";
 import { lastApplied } from "../patch/last_applied.ts";
+import { hasCondition, hasJobFailed } from "../workload_status.ts";
 
 /** The annotation on a stopped workload that lists the images its containers last ran (see pinned_images.ts). */
 export const lastImagesAnnotation = "compose.wherry.io/last-images";
@@ -24,12 +25,8 @@ export const isStopped = (workload: AnyObject): boolean => stoppedBy(workload) !
 
 /** Whether a Job or a pod has completed or failed. */
 export function isFinished(object: AnyObject): boolean {
-  const isTerminalCondition = (one: unknown) =>
-    /^(Complete|Failed) True$/.test(`${fieldOf(one, "type")} ${fieldOf(one, "status")}`);
   const phase = String(fieldOf(object, "status", "phase"));
-  return (
-    /^(Succeeded|Failed)$/.test(phase) || [fieldOf(object, "status", "conditions")].flat().some(isTerminalCondition)
-  );
+  return /^(Succeeded|Failed)$/.test(phase) || hasCondition(object, "Complete") || hasJobFailed(object);
 }
 
 export interface Resumption {

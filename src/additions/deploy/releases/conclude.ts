@@ -9,6 +9,7 @@ import type { DeployContext } from "../context.ts";
 import { recordedImages } from "../execute/pinned_images.ts";
 import { keyOf, type ObjectRef, refOf, type Target } from "../manifest.ts";
 import { undefinedIfHidden } from "../record/store.ts";
+import { stableMs } from "../workload_status.ts";
 import { lastLogLines } from "./last_log_lines.ts";
 import type { ReleaseOrigin } from "./recorder.ts";
 import { isOnTrial } from "./release.ts";
@@ -44,8 +45,8 @@ const incompleteRelease = {
 } as const;
 
 const pollMs = 500;
-/** How long the pods must stay ready, because a container without a probe is ready between two crashes. */
-const [stableMs, stableAfterCrashMs] = [5000, 30_000];
+/** How long the pods must stay ready if a container has crashed. */
+const stableAfterCrashMs = 30_000;
 /** How long the API may be unavailable, for example during a leader change. */
 const maxOutageMs = 30_000;
 

@@ -15,6 +15,7 @@ import type { LiveObject } from "../plan/plan.ts";
 import { isOwnedBy, podTemplateOf } from "../plan/usage.ts";
 import { LiveObjects } from "../record/live_objects.ts";
 import { containersOf, isKind, projectOf } from "../record/workloads.ts";
+import { isStatusCurrent } from "../workload_status.ts";
 import { type Release, ReleaseImage } from "./release.ts";
 import { titleOfObject } from "./scope.ts";
 
@@ -35,11 +36,6 @@ export const containerStatuses = (pod: AnyObject): unknown[] => [
   ...listAt(pod, "status", "containerStatuses"),
 ];
 
-export const isPodReady = (pod: AnyObject): boolean =>
-  listAt(pod, "status", "conditions").some(
-    (one) => fieldOf(one, "type") === "Ready" && fieldOf(one, "status") === "True",
-  );
-
 /** The pods of all versions of the workload. */
 export function podsOf(objects: readonly LiveObject[], workload: LiveObject): AnyObject[] {
   if (isKind(workload, "Pod")) return [workload.object];
@@ -51,7 +47,7 @@ export function currentPodsOf(objects: readonly LiveObject[], workload: LiveObje
   const status = (key: string) => fieldOf(object, "status", key);
   const pods = podsOf(objects, workload).filter(({ metadata }) => metadata?.deletionTimestamp === undefined);
   if (isKind(workload, "Pod", "Job")) return pods;
-  if (status("observedGeneration") !== object.metadata?.generation) return [];
+  if (!isStatusCurrent(object)) return [];
   if (isKind(workload, "StatefulSet"))
     return pods.filter(({ metadata }) => metadata?.labels?.["controller-revision-hash"] === status("updateRevision"));
   if (isKind(workload, "DaemonSet"))

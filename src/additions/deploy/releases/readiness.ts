@@ -1,3 +1,5 @@
+/** Waits for the workloads of a manual rollback. DESIGN.md compares this wait with that of a deploy. */
+
 import { resourcePath } from "../../../client/rest/api_connection.ts";
 import { type AnyObject, findObject } from "../../../client/rest/object.ts";
 import { sleep } from "../../../env/clock.ts";
@@ -7,20 +9,15 @@ import { isCompleted } from "../execute/outcome.ts";
 import type { Manifest } from "../manifest.ts";
 import { findIn, isKind, projectOf } from "../record/workloads.ts";
 import { waitForObject } from "../wait.ts";
-import { containerStatuses, currentPodsOf, isPodReady, listWorkloads } from "./pods.ts";
-
-/** How long the pods must stay ready, because a container without a probe is ready between two crashes. */
-const stableMs = 5000;
+import { isPodReady, isStatusCurrent, replicaCountsOf, stableMs } from "../workload_status.ts";
+import { containerStatuses, currentPodsOf, listWorkloads } from "./pods.ts";
 
 /** Whether all pods have the current version and are ready. */
 function isReady(workload: AnyObject | undefined): boolean {
   if (workload === undefined) return false;
-  const count = (key: string) => Number(fieldOf(workload, "status", key) ?? 0);
-  const counts =
-    workload.kind === "DaemonSet"
-      ? [count("desiredNumberScheduled"), count("updatedNumberScheduled"), count("numberAvailable")]
-      : [fieldOf(workload, "spec", "replicas"), ...["replicas", "updatedReplicas", "availableReplicas"].map(count)];
-  return count("observedGeneration") === workload.metadata?.generation && new Set(counts).size === 1;
+  const { desired, total, updated, available } = replicaCountsOf(workload);
+  const hasNoExtraPods = workload.kind === "DaemonSet" || total === desired;
+  return isStatusCurrent(workload) && updated === desired && available === desired && hasNoExtraPods;
 }
 
 /** Changes if a pod of the workload is replaced or restarted, or becomes ready or unready. */

@@ -11,12 +11,12 @@ import type { Manifest } from "../manifest.ts";
 import { deleteObject } from "../objects.ts";
 import { findIn, isKind } from "../record/workloads.ts";
 import { waitForObject } from "../wait.ts";
-import { isPodReady, listWorkloads, podsOf } from "./pods.ts";
+import { isPodReady, isStatusCurrent } from "../workload_status.ts";
+import { listWorkloads, podsOf } from "./pods.ts";
 
 const controllerTimeoutMs = 30_000;
 
-const isObserved = (set: AnyObject | undefined) =>
-  set === undefined || fieldOf(set, "status", "observedGeneration") === set.metadata?.generation;
+const isObserved = (set: AnyObject | undefined) => set === undefined || isStatusCurrent(set);
 
 /** Whether the pod is not ready, and the StatefulSet would otherwise update it. */
 function isStuck(set: AnyObject, pod: AnyObject): boolean {

@@ -6,11 +6,12 @@
 import type { AnyObject } from "../../../../client/rest/object.ts";
 import { sharesData } from "../../../../kinds/core/pod/writable_data.ts";
 import { equalJson } from "../../../../lib/json/fields.ts";
-import { fieldOf, listAt } from "../../../../lib/record.ts";
+import { fieldOf } from "../../../../lib/record.ts";
 import { oneOffCopyLabel, oneOffLabel } from "../../../wherry_api/deploy/compose_label.ts";
 import { isFinished } from "../../execute/stopped.ts";
 import { lastApplied } from "../../patch/last_applied.ts";
 import { containersOf, isActive, isKind, isTopWorkload, projectOf } from "../../record/workloads.ts";
+import { hasJobFailed } from "../../workload_status.ts";
 import { type Comparison, hazard } from "../comparison.ts";
 import type { Hazard } from "../hazard.ts";
 import type { LiveObject } from "../plan.ts";
@@ -57,11 +58,8 @@ export function oneOffHazards(objects: readonly LiveObject[], startingWorkloads:
 
 /** Whether a deploy re-runs the finished Job, which it does if the Job failed or its spec changed. */
 function runsAgain(live: AnyObject, next: AnyObject): boolean {
-  const hasFailed = listAt(live, "status", "conditions").some(
-    (one) => fieldOf(one, "type") === "Failed" && fieldOf(one, "status") === "True",
-  );
   const spec = JSON.parse(JSON.stringify(next.spec));
-  return hasFailed || !equalJson(fieldOf(lastApplied(live), "spec"), spec);
+  return hasJobFailed(live) || !equalJson(fieldOf(lastApplied(live), "spec"), spec);
 }
 
 /** Returns the one-off hazards for the workloads that a deploy would start. */
