@@ -1,23 +1,41 @@
-/** Hides secret values in logs. */
-export class SecretMasker {
-  /** The lines of all secrets, longest first, so that a secret that contains another is masked completely. */
-  readonly #lines: readonly string[];
+/** Shorter values are not masked, because variables also hold ordinary words such as "true" and "error". */
+const defaultMinLength = 6;
 
-  /**
-   * Each line of a secret is masked separately, because a log can prefix every line. Lines shorter than `minLength` are
-   * not masked, because they would match ordinary text.
-   */
-  constructor(secrets: readonly string[], minLength: number) {
-    const lines = secrets.flatMap((secret) => secret.split("\n")).map((line) => line.trim());
-    this.#lines = [...new Set(lines)].filter((line) => line.length >= minLength).sort((a, b) => b.length - a.length);
+type Replacement = readonly [secret: string, placeholder: string];
+
+/** Hides secret values in logs and messages. */
+export class SecretMasker {
+  /** Longest secret first, so that a secret that contains another is masked completely. */
+  readonly #replacements: readonly Replacement[];
+
+  /** Replaces secrets with "***". Each line of a secret is masked separately, because a log can prefix every line. */
+  static forLogs(secrets: readonly string[], minLength = defaultMinLength): SecretMasker {
+    const lines = new Set(secrets.flatMap((secret) => secret.split("\n")).map((line) => line.trim()));
+    const replacements = [...lines].map((line): Replacement => [line, "***"]);
+    return new SecretMasker(replacements, minLength);
+  }
+
+  /** Replaces each variable's value with `${NAME}`, so that an error that quotes a value shows what to correct. */
+  static forMessages(variables: Readonly<Record<string, string>>): SecretMasker {
+    const replacements = Object.entries(variables).map(([name, value]): Replacement => [value, `\${${name}}`]);
+    return new SecretMasker(replacements, defaultMinLength);
+  }
+
+  private constructor(replacements: readonly Replacement[], minLength: number) {
+    this.#replacements = replacements
+      .filter(([secret]) => secret.length >= minLength)
+      .sort(([a], [b]) => b.length - a.length);
   }
 
   /** The length of the longest text that is masked. */
   get maxLength(): number {
-    return this.#lines[0]?.length ?? 0;
+    return this.#replacements[0]?.[0].length ?? 0;
   }
 
   mask(text: string): string {
-    return this.#lines.reduce((masked, line) => masked.replaceAll(line, "***"), text);
+    return this.#replacements.reduce(
+      (masked, [secret, placeholder]) => masked.replaceAll(secret, () => placeholder),
+      text,
+    );
   }
 }

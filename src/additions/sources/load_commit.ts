@@ -5,6 +5,7 @@
 
 import { describeError } from "../../env/log.ts";
 import { isForbidden } from "../../kinds/meta/status_error.ts";
+import { SecretMasker } from "../../lib/secret_masker.ts";
 import { type Bundle, readInThisProcess, resolveBundle } from "../deploy/bundle.ts";
 import { userManager } from "../deploy/change_author.ts";
 import { withRunningGuestsPreserved } from "../deploy/compose/running_services.ts";
@@ -156,23 +157,14 @@ function otherNamespaceNotes({ namespace, manifests }: Bundle): string[] {
     : [`some objects are not deployed to ${namespace}, because they name their own namespace: ${others.join(", ")}`];
 }
 
-export const minSecretLength = 6;
-
-/**
- * Masks variable values in the text by replacing them with the variables' names, because an error may quote a value.
- * Short values are not masked, because they could match unrelated text.
- */
-export function withoutSecrets(text: string, { variables }: Pick<Draft, "variables">): string {
-  return Object.entries(variables)
-    .filter(([, value]) => value.length >= minSecretLength)
-    .sort(([, a], [, b]) => b.length - a.length)
-    .reduce((rest, [name, value]) => rest.replaceAll(value, () => `\${${name}}`), text);
-}
-
 export function failureOf(error: unknown, draft: Pick<Draft, "variables">, commit?: Commit): Failure {
   const fallbackReason = isForbidden(error) ? "Forbidden" : error instanceof DeployError ? "Invalid" : "ApplyFailed";
   const reason = error instanceof SourceError ? error.reason : fallbackReason;
-  const failure = { reason, message: withoutSecrets(describeError(error), draft).slice(0, 4000), commit };
+  const failure = {
+    reason,
+    message: SecretMasker.forMessages(draft.variables).mask(describeError(error)).slice(0, 4000),
+    commit,
+  };
   if (!(error instanceof NeedsApproval)) return failure;
   // Do not mask this message: it contains names and commands, but no values.
   return { ...failure, message: error.message.slice(0, 4000), hazards: error.hazards.slice(0, 500) };

@@ -20,7 +20,7 @@ export class BuildLog {
   /** `secrets` are in base64. */
   constructor(secrets: readonly string[]) {
     const values = secrets.map((secret) => Buffer.from(secret, "base64").toString());
-    this.#masker = new SecretMasker(values, minMaskedLength);
+    this.#masker = SecretMasker.forLogs(values, minMaskedLength);
   }
 
   write(bytes: Uint8Array): void {

@@ -15,8 +15,6 @@ import { findIn } from "../record/workloads.ts";
 import { containerStatuses, currentPodsOf, listWorkloads } from "./pods.ts";
 
 const [maxLines, maxLineLength, timeoutMs] = [10, 300, 5000];
-/** Variables also hold ordinary words, such as "true" and "error". */
-const minMaskedLength = 6;
 
 /**
  * Returns the last log lines of the workload's least healthy container, with Secret values and `variables` masked.
@@ -49,7 +47,7 @@ export async function lastLogLines(
     const secrets = (await readAnyList(api, secretKind, namespace, {})).items.filter((secret) => uses(pod, secret));
     // A variable can also be in the pod's command, or be only a part of a Secret's value.
     const values = [...Object.values(variables), ...secrets.flatMap((secret) => [...valuesIn(secret).values()])];
-    const masker = new SecretMasker(values, minMaskedLength);
+    const masker = SecretMasker.forLogs(values);
     return lines.map((line) =>
       masker
         .mask(line)

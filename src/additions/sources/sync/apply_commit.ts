@@ -4,6 +4,7 @@
  */
 
 import { rfc3339 } from "../../../env/clock.ts";
+import { SecretMasker } from "../../../lib/secret_masker.ts";
 import { applyBundle } from "../../deploy/apply.ts";
 import { DeployError, HazardError } from "../../deploy/context.ts";
 import { LockLostError, sourceHolder } from "../../deploy/execute/lock.ts";
@@ -22,7 +23,7 @@ import { earlierDeployment } from "../earlier_release.ts";
 import { expiringJobs } from "../expiring_jobs.ts";
 import type { Commit } from "../git/git.ts";
 import { nextInventory } from "../inventory.ts";
-import { type Attempt, failureOf, type LoadedCommit, withoutSecrets } from "../load_commit.ts";
+import { type Attempt, failureOf, type LoadedCommit } from "../load_commit.ts";
 import { SourceError } from "../source_error.ts";
 import { shortCommit } from "../source_text.ts";
 import type { StoredSource } from "../stored_source.ts";
@@ -126,7 +127,9 @@ export async function applyCommit(
     rollouts: undefined,
     awaitedJobs: expiringJobs(bundle, changes, result.record?.objects ?? [], state.status.awaitedJobs),
     removed: driftOf(name, bundle, changes, []).removed,
-    notes: [...loaded.notes, ...notes].slice(0, 50).map((note) => withoutSecrets(note, secrets).slice(0, 1000)),
+    notes: [...loaded.notes, ...notes]
+      .slice(0, 50)
+      .map((note) => SecretMasker.forMessages(secrets.variables).mask(note).slice(0, 1000)),
     applied: {
       commit,
       revision,

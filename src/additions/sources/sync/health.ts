@@ -1,5 +1,6 @@
 /** Checks whether the applied commit of a Git source runs and matches the cluster, and rolls it back if it fails. */
 import { rfc3339 } from "../../../env/clock.ts";
+import { SecretMasker } from "../../../lib/secret_masker.ts";
 import { applyBundle } from "../../deploy/apply.ts";
 import { storedValues } from "../../deploy/generated_values.ts";
 import { keyOf, objectReference } from "../../deploy/manifest.ts";
@@ -20,12 +21,11 @@ import { matchesAppliedCommit } from "../commit_match.ts";
 import { driftOf } from "../drift.ts";
 import { checkExpiringJobs } from "../expiring_jobs.ts";
 import { appliedObjects, inventoryAfterRollback } from "../inventory.ts";
-import { type Attempt, failureOf, withoutSecrets } from "../load_commit.ts";
+import { type Attempt, failureOf } from "../load_commit.ts";
 import type { Failure, Trial } from "../source.ts";
 import { SourceError } from "../source_error.ts";
 import { objectText } from "../source_text.ts";
 import type { StoredSource } from "../stored_source.ts";
-
 import type { SyncState } from "./sync_state.ts";
 
 export async function checkWorkloads(state: SyncState, { api }: Attempt): Promise<LiveWorkload[]> {
@@ -111,7 +111,7 @@ async function rollBackTrial(
   const outcome = await rollBack(attempt, source, state.status, state.previewOptions(source));
   attempt.signal.throwIfAborted();
   if ("obstacle" in outcome) {
-    const notRolledBack = withoutSecrets(outcome.obstacle, secrets).slice(0, 1000);
+    const notRolledBack = SecretMasker.forMessages(secrets.variables).mask(outcome.obstacle).slice(0, 1000);
     return state.update({
       trial: { ...trial, migration: outcome.migration, failure: { ...failure, notRolledBack } },
     });

@@ -13,7 +13,6 @@ import {
   type Attempt,
   createAttempt,
   type LoadedCommit,
-  minSecretLength,
   type OpenCommit,
   type RejectedCommit,
   withCommit,
@@ -131,10 +130,7 @@ export class LoadJob {
       bundle,
       startedAt: rfc3339(clock.now()),
       services: [],
-      masker: new SecretMasker(
-        Object.values({ ...bundle.generated, ...this.source.definition.variables }),
-        minSecretLength,
-      ),
+      masker: SecretMasker.forLogs(Object.values({ ...bundle.generated, ...this.source.definition.variables })),
       log: { build: nameSuffix(random, 10), start: 0, text: "", isRunning: true },
     };
     return this.build;
