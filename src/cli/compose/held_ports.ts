@@ -8,9 +8,9 @@ import type { Manifest } from "../../additions/deploy/manifest.ts";
 import { hostReportOf, reportAnnotations } from "../../additions/wherry_api/node/host_report.ts";
 import { resourcePath } from "../../client/rest/api_connection.ts";
 import { readObject } from "../../client/rest/object.ts";
+import { retryOnConflict } from "../../client/retry_on_conflict.ts";
 import { describeError } from "../../env/log.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
-import { isConflict } from "../../kinds/meta/status_error.ts";
 import { fieldOf } from "../../lib/record.ts";
 import type { Cli } from "../cli.ts";
 import { localNodeName } from "./files.ts";
@@ -29,13 +29,9 @@ export async function releaseHeldPorts(cli: Cli, manifests: readonly Manifest[])
   if (publishedPorts.length === 0) return;
   const nodeName = await localNodeName(cli).catch(() => undefined);
   if (nodeName === undefined) return;
-  for (let attempt = 1; attempt <= maxAttempts; attempt++)
-    try {
-      return await release(cli, nodeName, publishedPorts);
-    } catch (error) {
-      if (!isConflict(error) || attempt === maxAttempts)
-        return cli.warn(`note: cannot release the ports that ${nodeName} holds: ${describeError(error)}`);
-    }
+  await retryOnConflict(() => release(cli, nodeName, publishedPorts), maxAttempts).catch((error: unknown) =>
+    cli.warn(`note: cannot release the ports that ${nodeName} holds: ${describeError(error)}`),
+  );
 }
 
 async function release(cli: Cli, nodeName: string, publishedPorts: readonly string[]): Promise<void> {

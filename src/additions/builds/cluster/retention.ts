@@ -1,6 +1,7 @@
 /** Records each built image, and removes the old images that nothing refers to. */
 
 import type { Client } from "../../../client/client.ts";
+import { retryOnConflict } from "../../../client/retry_on_conflict.ts";
 import { controllerRevisionKind } from "../../../kinds/apps/controller_revision.ts";
 import { daemonSetKind } from "../../../kinds/apps/daemon_set.ts";
 import { deploymentKind } from "../../../kinds/apps/deployment.ts";
@@ -13,13 +14,12 @@ import { podKind } from "../../../kinds/core/pod.ts";
 import { replicationControllerKind } from "../../../kinds/core/replication_controller.ts";
 import { secretKind } from "../../../kinds/core/secret.ts";
 import { editable } from "../../../kinds/kind.ts";
-import { isAlreadyExists, isConflict, isNotFound } from "../../../kinds/meta/status_error.ts";
+import { isNotFound } from "../../../kinds/meta/status_error.ts";
 import { keptImagesConfigMap, keptImagesKey } from "../../wherry_api/deploy/kept_images.ts";
 import { builtImageName, builtImagesIn } from "../image_name.ts";
 
 /** How many of the newest images are kept for each name, even if nothing refers to them. */
 const keptImageCount = 6;
-const maxWriteAttempts = 5;
 
 export interface RetentionOptions {
   readonly client: Client;
@@ -96,18 +96,13 @@ async function updateRecord(
   build: BuildName,
   change: (images: readonly string[]) => string[],
 ): Promise<void> {
-  for (let attempt = 1; ; attempt++) {
+  return retryOnConflict(async () => {
     const { metadata, record, images } = await readRecord(client, build);
     const tags = change(images).map((image) => image.split(":")[1]);
     const data = { ...record?.data, [build.name]: tags.join("\n") };
-    try {
-      if (record) await client.update(configMapKind, { ...editable(record), data });
-      else await client.create(configMapKind, { metadata, data });
-      return;
-    } catch (error) {
-      if (attempt === maxWriteAttempts || !(isConflict(error) || isAlreadyExists(error))) throw error;
-    }
-  }
+    if (record) await client.update(configMapKind, { ...editable(record), data });
+    else await client.create(configMapKind, { metadata, data });
+  });
 }
 
 interface Usage {

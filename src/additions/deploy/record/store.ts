@@ -4,15 +4,14 @@
  */
 import { type RestClient, resourcePath } from "../../../client/rest/api_connection.ts";
 import { type AnyObject, findObject, readAnyList } from "../../../client/rest/object.ts";
+import { retryOnConflict } from "../../../client/retry_on_conflict.ts";
 import { configMapKind } from "../../../kinds/core/config_map.ts";
-import { isAlreadyExists, isConflict, isForbidden, isNotFound } from "../../../kinds/meta/status_error.ts";
+import { isForbidden, isNotFound } from "../../../kinds/meta/status_error.ts";
 import { canonicalJson } from "../../../lib/json/fields.ts";
 import { fieldOf } from "../../../lib/record.ts";
 import { objectName } from "../../compose/names.ts";
 import { deleteObject } from "../objects.ts";
 import { type DeploymentId, DeploymentRecord, recordKey, recordLabel } from "./record.ts";
-
-const maxAttempts = 5;
 
 /**
  * Returns the name of the record's ConfigMap. Project names are normalized, so my_app and my-app share one record in a
@@ -75,23 +74,22 @@ export async function listRecords(
 export async function writeRecord(api: RestClient, record: DeploymentRecord): Promise<boolean> {
   const { id } = record;
   const data = { [recordKey]: canonicalJson(JSON.parse(JSON.stringify(record))) };
-  for (let attempt = 1; ; attempt++)
-    try {
-      const existing = await findObject(api, recordPath(id));
-      if (fieldOf(existing, "data", recordKey) === data[recordKey]) return true;
-      if (existing !== undefined && existing.metadata?.labels?.[recordLabel] === undefined) return false;
-      const metadata = existing?.metadata ?? { name: recordName(id), labels: { [recordLabel]: id.type } };
-      const body = { apiVersion: "v1", kind: "ConfigMap", metadata, data: Object.assign({}, existing?.data, data) };
-      await api.json(
-        existing === undefined
-          ? { method: "POST", path: resourcePath(configMapKind, id.namespace), body }
-          : { method: "PUT", path: recordPath(id), body },
-      );
-      return true;
-    } catch (error) {
-      if (isForbidden(error) || isNotFound(error)) return false;
-      if (attempt === maxAttempts || !(isConflict(error) || isAlreadyExists(error))) throw error;
-    }
+  return retryOnConflict(async () => {
+    const existing = await findObject(api, recordPath(id));
+    if (fieldOf(existing, "data", recordKey) === data[recordKey]) return true;
+    if (existing !== undefined && existing.metadata?.labels?.[recordLabel] === undefined) return false;
+    const metadata = existing?.metadata ?? { name: recordName(id), labels: { [recordLabel]: id.type } };
+    const body = { apiVersion: "v1", kind: "ConfigMap", metadata, data: Object.assign({}, existing?.data, data) };
+    await api.json(
+      existing === undefined
+        ? { method: "POST", path: resourcePath(configMapKind, id.namespace), body }
+        : { method: "PUT", path: recordPath(id), body },
+    );
+    return true;
+  }).catch((error: unknown) => {
+    if (isForbidden(error) || isNotFound(error)) return false;
+    throw error;
+  });
 }
 
 export async function deleteRecord(api: RestClient, id: DeploymentId): Promise<void> {

@@ -1,15 +1,13 @@
 /** Stores a deployment's list of releases in the ConfigMap that holds its deployment record. */
 import type { RestClient } from "../../../client/rest/api_connection.ts";
 import { findObject, readAnyList } from "../../../client/rest/object.ts";
+import { retryOnConflict } from "../../../client/retry_on_conflict.ts";
 import { configMapKind } from "../../../kinds/core/config_map.ts";
-import { isConflict } from "../../../kinds/meta/status_error.ts";
 import { fieldOf, listAt } from "../../../lib/record.ts";
 import { recordLabel, releasesKey } from "../record/keys.ts";
 import type { DeploymentId } from "../record/record.ts";
 import { recordPath } from "../record/store.ts";
 import { keptImages, keptReleases, parseReleases, type Release } from "./release.ts";
-
-const maxAttempts = 5;
 
 /** Newest first. */
 export async function readReleases(api: RestClient, id: DeploymentId): Promise<Release[]> {
@@ -22,7 +20,7 @@ export async function updateReleases(
   id: DeploymentId,
   change: (releases: readonly Release[]) => readonly Release[],
 ): Promise<Release[] | undefined> {
-  for (let attempt = 1; ; attempt++) {
+  return retryOnConflict(async () => {
     const configMap = await findObject(api, recordPath(id));
     if (configMap?.metadata?.labels?.[recordLabel] === undefined) return undefined;
     const stored = fieldOf(configMap, "data", releasesKey);
@@ -30,13 +28,9 @@ export async function updateReleases(
     const text = JSON.stringify(releases);
     if (text === (stored ?? "[]")) return releases;
     const data = Object.assign({}, configMap.data, { [releasesKey]: text });
-    try {
-      await api.json({ method: "PUT", path: recordPath(id), body: { ...configMap, data } });
-      return releases;
-    } catch (error) {
-      if (attempt === maxAttempts || !isConflict(error)) throw error;
-    }
-  }
+    await api.json({ method: "PUT", path: recordPath(id), body: { ...configMap, data } });
+    return releases;
+  });
 }
 
 export function updateRelease(api: RestClient, id: DeploymentId, number: number, change: Partial<Release>) {

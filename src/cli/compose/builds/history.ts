@@ -12,8 +12,8 @@ import type { ProjectName } from "../../../additions/deploy/generated_values.ts"
 import { readRecord, undefinedIfHidden } from "../../../additions/deploy/record/store.ts";
 import { type RestClient, resourcePath } from "../../../client/rest/api_connection.ts";
 import { findObject } from "../../../client/rest/object.ts";
+import { retryOnConflict } from "../../../client/retry_on_conflict.ts";
 import { configMapKind } from "../../../kinds/core/config_map.ts";
-import { isAlreadyExists, isConflict } from "../../../kinds/meta/status_error.ts";
 import { fieldOf } from "../../../lib/record.ts";
 
 const Entry = z.object({
@@ -37,7 +37,6 @@ export interface BuildHistory {
 
 const historyKey = "builds.json";
 const maxEntriesPerService = 6;
-const maxWriteAttempts = 5;
 
 /** The ConfigMap has no project label, so it outlives `down`. The images that it names are not garbage-collected. */
 const configMapName = ({ name }: ProjectName) => `wherry-builds.${objectName(name)}`;
@@ -133,7 +132,7 @@ export function rememberCurrentImages(api: RestClient, project: ProjectName): Pr
 }
 
 async function update(api: RestClient, project: ProjectName, change: (history: BuildHistory) => Entry[]) {
-  for (let attempt = 1; ; attempt++) {
+  return retryOnConflict(async () => {
     const { configMap, ...history } = await read(api, project);
     const json = JSON.stringify(change(history));
     if (json === JSON.stringify(history.entries)) return;
@@ -141,11 +140,6 @@ async function update(api: RestClient, project: ProjectName, change: (history: B
     const data = Object.assign({}, configMap?.data, { [historyKey]: json });
     const body = { apiVersion: "v1", kind: "ConfigMap", metadata, data };
     const path = configMap ? pathOf(project) : resourcePath(configMapKind, project.namespace);
-    try {
-      await api.json({ method: configMap ? "PUT" : "POST", path, body });
-      return;
-    } catch (error) {
-      if (attempt === maxWriteAttempts || !(isConflict(error) || isAlreadyExists(error))) throw error;
-    }
-  }
+    await api.json({ method: configMap ? "PUT" : "POST", path, body });
+  });
 }
