@@ -9,7 +9,7 @@ import { refOf } from "../manifest.ts";
 import { checkBundle, type Preview, preview } from "../preview.ts";
 import { type Conclusion, concludeRelease } from "../releases/conclude.ts";
 import { type ReleaseOrigin, recordFailedBuild } from "../releases/recorder.ts";
-import { addToHistory, logOf } from "./history.ts";
+import { addToHistory } from "./history.ts";
 import type { LoadedRequest } from "./load_request.ts";
 import type { ApplyEvent, DeployRequest } from "./protocol.ts";
 import { savedPartOf, saveFiles } from "./saved_files.ts";
@@ -41,9 +41,9 @@ export async function applyRequest(context: DeployContext, loaded: RequestToAppl
     events.push({ type: "error", text: describeError(error) });
     throw error;
   } finally {
-    const entry = { at: new Date(context.clock.now()).toISOString(), user, isOk, log: logOf(events) };
+    const entry = { at: new Date(context.clock.now()).toISOString(), user, isOk };
     // Ignore errors: the history is optional, so lacking permission to write Secrets must not fail the deploy.
-    if (saved !== undefined) await addToHistory(context.api, saved, entry).catch(() => undefined);
+    if (saved !== undefined) await addToHistory(context.api, saved, entry, events).catch(() => undefined);
   }
 }
 

@@ -7,6 +7,7 @@ import { findObject } from "../../../client/rest/object.ts";
 import { secretKind } from "../../../kinds/core/secret.ts";
 import { fieldOf } from "../../../lib/record.ts";
 import type { DeployEvent } from "../context.ts";
+import { logOf } from "../event_log.ts";
 import { type PastDeployment, savedFilesLabel, savedFilesSecret, savedHistoryKey } from "./protocol.ts";
 import type { SavedName } from "./saved_files.ts";
 
@@ -15,15 +16,6 @@ import type { SavedName } from "./saved_files.ts";
  * deploy request.
  */
 const [maxEntries, maxLogLength] = [10, 4000];
-
-/** Formats the events as a log. A long log is truncated at the start, because errors come last. */
-export function logOf(events: readonly DeployEvent[], maxLength = maxLogLength): string {
-  const lines = events.flatMap((event) => {
-    if (event.type !== "object") return event.type === "progress" ? event.text : `${event.type}: ${event.text}`;
-    return event.action === "unchanged" ? [] : `${event.object.kind} ${event.object.name} ${event.action}`;
-  });
-  return lines.join("\n").slice(-maxLength) || "nothing was changed";
-}
 
 function parseHistory(stored: unknown): unknown[] {
   try {
@@ -35,10 +27,16 @@ function parseHistory(stored: unknown): unknown[] {
 }
 
 /** Prepends an entry to the history. Does nothing if the deployment has no Secret with saved files. */
-export async function addToHistory(api: RestClient, saved: SavedName, entry: PastDeployment): Promise<void> {
+export async function addToHistory(
+  api: RestClient,
+  saved: SavedName,
+  apply: Omit<PastDeployment, "log">,
+  events: readonly DeployEvent[],
+): Promise<void> {
   const path = resourcePath(secretKind, saved.namespace, savedFilesSecret(saved.name));
   const secret = await findObject(api, path);
   if (secret?.metadata?.labels?.[savedFilesLabel] !== saved.name) return;
+  const entry: PastDeployment = { ...apply, log: logOf(events, maxLogLength) };
   const history = [entry, ...parseHistory(fieldOf(secret, "data", savedHistoryKey))].slice(0, maxEntries);
   const data = Object.assign({}, secret.data, {
     [savedHistoryKey]: Buffer.from(JSON.stringify(history)).toString("base64"),
