@@ -9,6 +9,7 @@ import { secretKind } from "../../kinds/core/secret.ts";
 import { fieldOf } from "../../lib/record.ts";
 import { type ComposedObject, projectLabel } from "../compose/context.ts";
 import { objectName } from "../compose/names.ts";
+import { tlsModes } from "../wherry_api/networking/tls_annotation.ts";
 import type { ProjectName } from "./generated_values.ts";
 import { readRecord, undefinedIfHidden } from "./record/store.ts";
 import { readContent } from "./releases/content.ts";
@@ -19,7 +20,7 @@ const SavedSettings = z.object({
   /** The service that `host` was last routed to. Other profiles or new services must not move the domain. */
   hostService: z.string().optional(),
   port: z.int().optional(),
-  tls: z.enum(["auto", "internal"]).optional(),
+  tls: z.enum(tlsModes).optional(),
   variables: z.record(z.string(), z.string()),
   /** True if the variables came from --env-file, which replaces .env as it does in Docker Compose. */
   ignoresDotEnv: z.boolean().optional(),

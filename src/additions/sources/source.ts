@@ -3,6 +3,7 @@
  * Wherry polls and deploys from. A "hazard" is a risky change in a commit that a user must confirm.
  */
 import { z } from "zod";
+import { tlsModes } from "../wherry_api/networking/tls_annotation.ts";
 import { CommitStatusSummary } from "./commit_status/commit_status.ts";
 import { failureReasons } from "./source_error.ts";
 import { WebhookSummary } from "./webhooks/webhook.ts";
@@ -57,7 +58,7 @@ const settings = {
   /** A domain for the app, which is served with TLS. Manifests cannot have one. */
   host: Host.optional(),
   /** How `host` gets its certificate, as in the Ingress annotation wherry.io/tls (default: auto). */
-  tls: z.enum(["auto", "internal"]).optional(),
+  tls: z.enum(tlsModes).optional(),
   /** The port on which the app listens (default: from EXPOSE). */
   port: Port.optional(),
 };

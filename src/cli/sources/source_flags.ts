@@ -1,11 +1,12 @@
 /** The flags that `wherry source add` and `wherry source set` share. */
 
-import { Command, Option } from "@commander-js/extra-typings";
+import { Command } from "@commander-js/extra-typings";
 import type { Credentials, SourceChange } from "../../additions/sources/source.ts";
 import { resourcePath } from "../../client/rest/api_connection.ts";
 import { secretKind } from "../../kinds/core/secret.ts";
 import { isRecord } from "../../lib/record.ts";
 import type { Cli } from "../cli.ts";
+import { withDomainFlags } from "../domain_flags.ts";
 import { UsageError } from "../errors.ts";
 import { collect, durationMs } from "../flags.ts";
 import { absolutePath } from "../path.ts";
@@ -14,19 +15,10 @@ import { readVariableFlags } from "../variable_flags.ts";
 import { jsonOption, timeoutOption } from "./source_api.ts";
 
 export function commandWithSettings() {
-  return new Command()
+  const command = new Command()
     .option("--ref <name>", "Branch or tag (default: the repository's default branch)")
-    .option("--path <path>", "Compose file, Dockerfile, manifest or directory in the repository (default: its root)")
-    .option("--host <domain>", "Serve the app at this domain with TLS; SERVICE=DOMAIN selects a Compose service")
-    .option("--no-host", "Remove the domain")
-    .addOption(
-      new Option("--tls <mode>", "How the domain gets its certificate (default: auto)").choices([
-        "auto",
-        "internal",
-      ] as const),
-    )
-    .option("--port <port>", "Port on which the app listens (default: from EXPOSE)")
-    .option("--no-port", "Use the default port again")
+    .option("--path <path>", "Compose file, Dockerfile, manifest or directory in the repository (default: its root)");
+  return withDomainFlags(command)
     .option("--build", "Build a service that has both image and build (the default for a new source)")
     .option("--no-build", "Run the image of such a service instead")
     .option("--interval <duration>", "How often to check the repository (default: 1m)", durationMs)
@@ -57,9 +49,6 @@ type SettingFlags = ReturnType<ReturnType<typeof commandWithSettings>["opts"]>;
 export async function settingsOf(cli: Cli, flags: SettingFlags): Promise<SourceChange> {
   if (flags.path === "")
     throw new UsageError('--path is empty: specify a file or directory. For the root of the repository, use "."');
-  if (flags.host === "") throw new UsageError("--host is empty: specify a domain, or remove it with --no-host");
-  if (typeof flags.port === "string" && !/^\d{1,5}$/.test(flags.port))
-    throw new UsageError(`--port must be a number from 1 to 65535, but it is "${flags.port}"`);
   const read = async (file: string) =>
     new TextDecoder().decode(await readNamedFile(cli.env.disk, absolutePath(cli.env.workingDirectory, file)));
   const variables = await readVariableFlags(cli, flags);
@@ -77,7 +66,7 @@ export async function settingsOf(cli: Cli, flags: SettingFlags): Promise<SourceC
     intervalSeconds: flags.interval === undefined ? undefined : flags.interval / 1000,
     host: flags.host === false ? null : flags.host,
     tls: flags.tls,
-    port: flags.port === undefined ? undefined : flags.port === false ? null : Number(flags.port),
+    port: flags.port === false ? null : flags.port,
     buildsNamedImages: flags.build,
     prune: flags.prune,
     autoRollback: flags.autoRollback,

@@ -1,6 +1,7 @@
 import { z } from "zod";
 import { badRequest } from "../../../kinds/meta/status_error.ts";
 import { BuiltImage } from "../../builds/protocol.ts";
+import { tlsModes } from "../../wherry_api/networking/tls_annotation.ts";
 import type { DeployInput } from "../read/input.ts";
 import type {
   DeployRequest,
@@ -34,7 +35,7 @@ const Request = z.strictObject({
   namespace: ShortString.optional(),
   host: ShortString.optional(),
   port: z.int().min(1).max(65_535).optional(),
-  tls: z.enum(["auto", "internal"]).optional(),
+  tls: z.enum(tlsModes).optional(),
   buildsNamedImages: z.boolean().optional(),
   builds: z
     .array(z.object({ fingerprint: ShortString, built: BuiltImage }))

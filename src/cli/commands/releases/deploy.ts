@@ -1,5 +1,5 @@
 import { posix } from "node:path";
-import { Command, InvalidArgumentError, Option } from "@commander-js/extra-typings";
+import { Command } from "@commander-js/extra-typings";
 import type { Cli } from "../../cli.ts";
 import { allowOption, withHazardHints } from "../../compose/hazards.ts";
 import { detect } from "../../deploy/detect.ts";
@@ -8,6 +8,7 @@ import { deployManifests } from "../../deploy/manifests.ts";
 import { deployProject } from "../../deploy/project.ts";
 import { awaitAndReport } from "../../deploy/report.ts";
 import type { DeployRequest } from "../../deploy/settings.ts";
+import { withDomainFlags } from "../../domain_flags.ts";
 import { UsageError } from "../../errors.ts";
 import { collect, durationMs } from "../../flags.ts";
 import { rejectEmptyNamespace } from "../../global_flags.ts";
@@ -16,27 +17,13 @@ import { readVariableFlags } from "../../variable_flags.ts";
 
 const defaultTimeoutMs = 300_000;
 
-function parsePort(text: string): number {
-  if (/^[1-9]\d*$/.test(text) && Number(text) <= 65535) return Number(text);
-  throw new InvalidArgumentError("It must be a number from 1 to 65535.");
-}
-
 export function define(cli: Cli) {
-  return new Command()
+  const command = new Command()
     .description("Build and deploy a directory, wait until it runs, and print its URL. Needs no local Docker")
     .argument("[dir]", "Directory with a Compose file, a Dockerfile or manifests (default: .)")
     .option("--name <name>", "Name of the app; required for manifests (default: the project's or the directory's name)")
-    .option("-f, --file <path>", "Compose file, Dockerfile or manifests to use, relative to DIR; repeatable", collect)
-    .option("--host <domain>", "Serve the app at this domain with TLS; SERVICE=DOMAIN selects a Compose service")
-    .option("--no-host", "Remove the domain")
-    .addOption(
-      new Option("--tls <mode>", "How the domain gets its certificate (default: auto)").choices([
-        "auto",
-        "internal",
-      ] as const),
-    )
-    .option("--port <port>", "Port on which the app listens (default: from EXPOSE)", parsePort)
-    .option("--no-port", "Use the default port again")
+    .option("-f, --file <path>", "Compose file, Dockerfile or manifests to use, relative to DIR; repeatable", collect);
+  return withDomainFlags(command)
     .option("-e, --env <name=value>", "Set a variable, or remove it with NAME-; repeatable", collect)
     .option("--env-file <file>", "Set the variables of a file, and stop reading .env; repeatable", collect)
     .option("--profile <name>", 'Compose profile to enable, or "" for none; repeatable', collect)
@@ -55,7 +42,6 @@ export function define(cli: Cli) {
       if (path === "" || (await cli.env.files.kindOf(directory)) !== "directory")
         throw new UsageError(`"${path}" is not a directory. To deploy a single file, use -f`);
       if (flags.file?.includes("")) throw new UsageError("--file is empty: specify a file or a directory");
-      if (flags.host === "") throw new UsageError("--host is empty: specify a domain, or remove it with --no-host");
       if (flags.timeout === 0) throw new UsageError("--timeout must be more than 0, such as 10m");
       const { name, host, port, tls, allow } = flags;
       const request: DeployRequest = {
