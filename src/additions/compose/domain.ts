@@ -23,12 +23,11 @@ const commonHttpPorts = [80, 8080, 3000, 8000, 5000];
 export const likelyHttpPort = (ports: readonly number[]): number | undefined =>
   commonHttpPorts.find((port) => ports.includes(port)) ?? ports[0];
 
-export function resolveDomain(
-  context: DomainContext,
-  { host: setting, port, tls = "auto" }: DomainOptions,
-): Domain | undefined {
+export function resolveDomain(context: DomainContext, { host: setting, port, tls }: DomainOptions): Domain | undefined {
   if (!setting) {
     if (port !== undefined) throw new ComposeError(`the port ${port} applies only to a domain: add one with --host`);
+    if (tls !== undefined)
+      throw new ComposeError(`the TLS mode "${tls}" applies only to a domain: add one with --host`);
     return undefined;
   }
   const separator = setting.indexOf("=");
@@ -41,7 +40,7 @@ export function resolveDomain(
     throw new ComposeError(
       `the domain ${host} is for the service ${JSON.stringify(service)}, which the project does not have. Use --host SERVICE=${host} with one of: ${[...context.specs.keys()].join(", ")}`,
     );
-  return { service, host, tls, port: port ?? defaultPort(context, service, spec) };
+  return { service, host, tls: tls ?? "auto", port: port ?? defaultPort(context, service, spec) };
 }
 
 function declaredTcpPorts({ ports = [], expose = [] }: ServiceSpec): number[] {

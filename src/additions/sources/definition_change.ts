@@ -18,14 +18,15 @@ export function withChange(before: Draft, change: SourceChange): Draft {
   const { url = spec.url, ref = spec.ref, path = spec.path, profiles = spec.profiles, prune = spec.prune } = change;
   const { intervalSeconds = spec.intervalSeconds, autoRollback = spec.autoRollback } = change;
   const { host = spec.host, tls = spec.tls, port = spec.port, buildsNamedImages = spec.buildsNamedImages } = change;
-  if (change.tls !== undefined && !host) throw invalid("the TLS setting applies only to a host. Give one with --host");
+  // Removing the domain removes the stored TLS mode. A new mode is kept, so that `resolveDomain` rejects it.
+  const dropsTls = !host && change.tls === undefined;
   // In a Compose project, the port belongs to the domain.
   const dropsPort = !host && !before.isDockerfileApp && change.port === undefined;
   const optionalSettings = {
     ...(autoRollback === undefined ? {} : { autoRollback }),
     ...(buildsNamedImages === undefined ? {} : { buildsNamedImages }),
     ...(host ? { host } : {}),
-    ...(host && tls ? { tls } : {}),
+    ...(tls && !dropsTls ? { tls } : {}),
     ...(port && !dropsPort ? { port } : {}),
   };
   const credentials = { ...keptCredentials(before, url, change), ...change.credentials };

@@ -26,6 +26,7 @@ scenario(
     expect([await shop.levels(), builtNames(shop)]).toEqual([{ web: "2" }, ["shop-web"]]);
     expect(await shop.must("source sync shop --rebuild")).toContain("compiled");
     await shop.must("source set shop --no-host");
+    expect(await shop.must("source set shop --tls internal").catch(String)).toContain("applies only to a domain");
     await cluster.sleep(5000);
     expect(await cluster.respondent({ host: "shop.example.com" })).toBeUndefined();
 

@@ -27,9 +27,14 @@ export async function readInput(input: DeployInput): Promise<ReadResult> {
   }
 }
 
-async function readAllManifests({ files, host, port }: DeployInput, paths: readonly string[]): Promise<ReadResult> {
-  if (host || port !== undefined)
-    throw new DeployError("a domain or a port cannot be added to manifests. Add an Ingress to them instead");
+async function readAllManifests(
+  { files, host, port, tls }: DeployInput,
+  paths: readonly string[],
+): Promise<ReadResult> {
+  if (host || tls || port !== undefined)
+    throw new DeployError(
+      "a domain, a port or a TLS mode cannot be added to manifests. Add an Ingress to them instead",
+    );
   const objects: ReadObject[] = [];
   for (const path of paths)
     objects.push(...(await readManifests(path, textOf(path, files.get(path)?.bytes ?? new Uint8Array()))));

@@ -227,6 +227,21 @@ test("reports an invalid object or a missing permission without changing anythin
   });
 });
 
+test("rejects a TLS mode without a domain, and changes nothing", async () => {
+  await simulate(1, async (sim) => {
+    const { apply, names } = await startCluster(sim);
+    const dockerfileApp = { files: [{ path: "Dockerfile", text: "FROM nginx:1" }], name: "shop" };
+    const manifests = oneFile(configMap("a"), { namespace: "shop" });
+    for (const [request, message] of [
+      [oneFile(shop("nginx:1")), "applies only to a domain"],
+      [dockerfileApp, "applies only to a domain"],
+      [manifests, "cannot be added to manifests"],
+    ] as const)
+      expect(await apply({ ...request, tls: "internal" })).toEqual([expect.stringContaining(message), "failed"]);
+    expect(await names("/api/v1/namespaces")).not.toContain("shop");
+  });
+});
+
 test("deletes a newly created namespace if admission rejects an object in it", async () => {
   await simulate(5, async (sim) => {
     const { apply, names } = await startCluster(sim);
