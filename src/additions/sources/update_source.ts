@@ -1,7 +1,7 @@
 /** Changes the Secret that stores a Git source, without overwriting a concurrent change. */
 import type { Client } from "../../client/client.ts";
-import { retryOnConflict } from "../../client/retry_on_conflict.ts";
 import { secretKind } from "../../kinds/core/secret.ts";
+import { isConflict } from "../../kinds/meta/status_error.ts";
 import { secretOfSource } from "./source_secrets.ts";
 import { readStoredSource, type StoredSource } from "./stored_source.ts";
 
@@ -16,12 +16,21 @@ export async function updateSource(
   read: () => Promise<StoredSource>,
   plan: (current: StoredSource) => Readonly<Record<string, string | null>>,
 ): Promise<StoredSource> {
-  return retryOnConflict(async () => {
+  for (let attempt = 1; ; attempt++) {
     const current = await read();
     const data = plan(current);
     if (Object.keys(data).length === 0) return current;
     const patch = { metadata: { resourceVersion: current.resourceVersion }, data };
-    const secret = await client.patch(secretKind, secretOfSource(current.name), "application/merge-patch+json", patch);
-    return readStoredSource(secret) ?? current;
-  }, maxAttempts);
+    try {
+      const secret = await client.patch(
+        secretKind,
+        secretOfSource(current.name),
+        "application/merge-patch+json",
+        patch,
+      );
+      return readStoredSource(secret) ?? current;
+    } catch (error) {
+      if (!isConflict(error) || attempt === maxAttempts) throw error;
+    }
+  }
 }
