@@ -9,7 +9,7 @@ import {
   validateBundleProjection,
   validateCertificateProjection,
 } from "./certificate_projections.ts";
-import { validateFieldRef, validateResourceFieldRef } from "./container_validation.ts";
+import { validateFieldRef, validateResourceFieldRef } from "./env_validation.ts";
 import type { DownwardAPIVolumeFile, KeyToPath, ProjectedVolumeSource, Volume, VolumeProjection } from "./volume.ts";
 
 export function validateVolumes(volumes: readonly DeepReadonly<Volume>[], path: string, isPod: boolean): Errors {
