@@ -23,8 +23,9 @@ import { composeContext } from "../deployment.ts";
 import { reportStep } from "../lifecycle.ts";
 import { remove } from "../take_down.ts";
 import { listObjects, projectSelector, type Target } from "../target.ts";
+import type { Host, SizedCopy } from "./checks.ts";
 import { dockerVolumes, run } from "./docker_project.ts";
-import type { Host, ImportPlan, SizedCopy } from "./plan.ts";
+import type { ImportPlan } from "./plan.ts";
 
 const bindTimeoutMs = 60_000;
 
