@@ -181,7 +181,7 @@ export async function loadCertificate(
   return renew();
 }
 
-export function serverDnsNames({ nodeName, clusterDomain }: ServerNames): string[] {
+function serverDnsNames({ nodeName, clusterDomain }: ServerNames): string[] {
   const service = ["kubernetes", "kubernetes.default", "kubernetes.default.svc"];
   return [...new Set(["localhost", nodeName, ...service, `kubernetes.default.svc.${clusterDomain}`])];
 }

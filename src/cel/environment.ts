@@ -21,7 +21,7 @@ import type { Type } from "./types.ts";
 import { noSuchOverload, type Value } from "./values.ts";
 
 /** The cost limit of one expression. Reaching it takes about a tenth of a second. */
-export const maxCallCost = 1_000_000;
+const maxCallCost = 1_000_000;
 /**
  * The total cost limit of all rules for one object, or of all validations of a policy for one request. Reaching it
  * takes about a second.

@@ -187,7 +187,7 @@ const escapes: Readonly<Record<string, string>> = {
 /**
  * Escapes a property name for use in expressions: "x-y" becomes `x__dash__y`. Undefined if the name cannot be escaped.
  */
-export function escapeName(name: string): string | undefined {
+function escapeName(name: string): string | undefined {
   if (!/^[A-Za-z_./-][\w./-]*$/.test(name)) return undefined;
   return keywords.has(name) ? `__${name}__` : name.replace(/__|[./-]/g, (found) => escapes[found] ?? found);
 }

@@ -180,7 +180,7 @@ const collections = new Library()
   .add(["size(list(A)) -> int", "list(A).size() -> int"], (list: ListValue) => BigInt(list.size))
   .add(["size(map(A, B)) -> int", "map(A, B).size() -> int"], (map: MapValue) => BigInt(map.size));
 
-export function countCodePoints(text: string): number {
+function countCodePoints(text: string): number {
   let count = text.length;
   for (let at = 0; at < text.length; at++) {
     const code = text.charCodeAt(at);

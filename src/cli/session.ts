@@ -14,7 +14,7 @@ import { absolutePath, directoryOf } from "./path.ts";
  * Finds the kubeconfig. Tries --kubeconfig, then the first existing file in KUBECONFIG, then the local node's
  * kubeconfig, then ~/.kube/config.
  */
-export async function findKubeconfig(env: CliEnv, flags: GlobalFlags): Promise<string> {
+async function findKubeconfig(env: CliEnv, flags: GlobalFlags): Promise<string> {
   if (flags.kubeconfig !== undefined) {
     const path = absolutePath(env.workingDirectory, flags.kubeconfig);
     if (await env.disk.exists(path)) return path;

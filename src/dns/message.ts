@@ -74,7 +74,7 @@ export const headerBytes = 12;
 /** The UDP size limit without EDNS (RFC 1035). */
 const plainUdpBytes = 512;
 /** The EDNS size limit that this server uses and advertises. It avoids fragmentation on common links. */
-export const ednsUdpBytes = 1232;
+const ednsUdpBytes = 1232;
 const classIn = 1;
 
 /**
@@ -260,7 +260,7 @@ export function optRecord(code: number, wantsSignatures = false): Uint8Array {
   return Uint8Array.of(0, 0, recordType.OPT, ...size, code >> 4, 0, wantsSignatures ? 0x80 : 0, 0, 0, 0);
 }
 /** The size of the OPT record. */
-export const optBytes = 11;
+const optBytes = 11;
 
 class Writer {
   #bytes = new Uint8Array(512);

@@ -90,7 +90,7 @@ export function parseCidr(text: string): Network | undefined {
   return { ...parsed, value: (parsed.value >> hostBits) << hostBits, length: Number(length), address: parsed };
 }
 
-export function formatCidr(network: Network): string {
+function formatCidr(network: Network): string {
   return `${formatIp(network)}/${network.length}`;
 }
 

@@ -32,7 +32,7 @@ export class Counter {
 }
 
 /** The default buckets of Kubernetes' histograms. */
-export const commonBuckets: readonly number[] = [0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10];
+const commonBuckets: readonly number[] = [0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10];
 
 export class Histogram {
   readonly #descriptor: Descriptor;

@@ -186,7 +186,7 @@ export class ObservedServices {
 
 const viewFields = ["listeners", "onAllAddresses", "ownEndpoints", "healthChecks", "named", "problems"] as const;
 
-function serviceKeyOf({ metadata }: Observed<EndpointSlice>): [string] | undefined {
+export function serviceKeyOf({ metadata }: Observed<EndpointSlice>): [string] | undefined {
   const name = metadata.labels?.[serviceNameLabel];
   return name === undefined ? undefined : [`${metadata.namespace}/${name}`];
 }

@@ -4,15 +4,17 @@ import type { ContainerPort } from "../kinds/core/pod/container.ts";
 import type { Pod } from "../kinds/core/pod.ts";
 import type { Service } from "../kinds/core/service.ts";
 import type { Endpoint, EndpointSlice } from "../kinds/discovery/endpoint_slice.ts";
-import type { Live } from "../kinds/kind.ts";
+import type { Live, Observed } from "../kinds/kind.ts";
 import { hostPorts } from "./host_ports.ts";
+import { serviceKeyOf } from "./observed_services.ts";
 import {
   allAddressListeners,
   dnsAddressesOf,
   healthCheckOf,
   listsAsReady,
-  proxyListeners,
+  type RuleOptions,
   restrictedPodProblems,
+  serviceListeners,
 } from "./rules.ts";
 import { parseProxyAnnotations } from "./service_annotations.ts";
 
@@ -49,7 +51,20 @@ const endpoint = (address: string, conditions: Endpoint["conditions"] = {}): End
 });
 const terminating = { ready: false, serving: true, terminating: true };
 
-describe("proxyListeners", () => {
+/** Returns the listeners of all Services, sorted by key. */
+function proxyListeners(
+  services: readonly Observed<Service>[],
+  slices: readonly Observed<EndpointSlice>[],
+  options: RuleOptions = {},
+) {
+  const slicesOf = ({ metadata }: Observed<Service>) =>
+    slices.filter((one) => serviceKeyOf(one)?.includes(`${metadata.namespace}/${metadata.name}`));
+  return services
+    .flatMap((one) => serviceListeners(one, slicesOf(one), options))
+    .sort((a, b) => (a.key < b.key ? -1 : 1));
+}
+
+describe("serviceListeners", () => {
   test("the DNS Service has no listener unless it selects pods", () => {
     const options = { dnsAddress: "10.43.0.9", nodeName: "a" };
     const builtinDns = service("kube-dns", {}, "kube-system");

@@ -40,21 +40,9 @@ export interface RuleOptions extends NodeTopology {
 }
 
 /**
- * Returns the listeners of all Services, sorted by key. Headless and ExternalName Services have none. A Service without
- * endpoints has a listener that rejects connections.
+ * Returns the listeners of one Service. `slices` must belong to that Service. Headless and ExternalName Services have
+ * no listeners. A Service without endpoints has a listener that rejects connections.
  */
-export function proxyListeners(
-  services: Iterable<Observed<Service>>,
-  slices: Iterable<Observed<EndpointSlice>>,
-  options: RuleOptions = {},
-): Listener[] {
-  const slicesByService = groupByService(slices);
-  return sortByKey(
-    [...services].flatMap((service) => serviceListeners(service, slicesByService.get(keyOf(service)) ?? [], options)),
-  );
-}
-
-/** Returns the listeners of one Service. `slices` must belong to that Service. */
 export function serviceListeners(
   service: Observed<Service>,
   slices: readonly Observed<EndpointSlice>[],
@@ -271,10 +259,6 @@ function loadBalancerAddresses({ spec, status }: Observed<Service>): string[] {
 
 const isIpv4 = (address: string) => /^\d+\.\d+\.\d+\.\d+$/.test(address);
 
-function sortByKey(listeners: Listener[]): Listener[] {
-  return listeners.sort((a, b) => (a.key < b.key ? -1 : a.key > b.key ? 1 : 0));
-}
-
 /** Whether a slice lists `address` (or the pod `podUid` at that address) as ready and not terminating. */
 export function listsAsReady(
   slices: Iterable<Observed<EndpointSlice>>,
@@ -315,19 +299,6 @@ export function localEndpointAddresses(
         if (nodeName === undefined || endpoint.nodeName === undefined || endpoint.nodeName === nodeName)
           for (const address of endpoint.addresses) localAddresses.add(address);
   return [...localAddresses].sort();
-}
-
-function groupByService(slices: Iterable<Observed<EndpointSlice>>): Map<string, Observed<EndpointSlice>[]> {
-  const groups = new Map<string, Observed<EndpointSlice>[]>();
-  for (const slice of slices) {
-    const name = slice.metadata.labels?.[serviceNameLabel];
-    if (name === undefined || slice.addressType !== "IPv4") continue;
-    const key = `${slice.metadata.namespace ?? "default"}/${name}`;
-    const group = groups.get(key);
-    if (group) group.push(slice);
-    else groups.set(key, [slice]);
-  }
-  return groups;
 }
 
 /** The IPv4 cluster address; undefined for Services that this proxy does not serve. */

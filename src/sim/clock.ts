@@ -14,7 +14,7 @@ const defaultStartMs = Date.UTC(2026, 0, 1);
 const realSetImmediate = setImmediate;
 
 /** Runs all pending promise callbacks. Simulated code uses only microtasks, so one macrotask is enough. */
-export function drainMicrotasks(): Promise<void> {
+function drainMicrotasks(): Promise<void> {
   return new Promise((resolve) => realSetImmediate(resolve));
 }
 

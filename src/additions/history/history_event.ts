@@ -72,23 +72,14 @@ export function historyEvent(event: Observed<Event>): HistoryEvent {
 }
 
 /** Returns a key that is equal for repeats of an event, even if numbers, addresses or IDs in the message differ. */
-export function deduplicationKey({
-  namespace,
-  namespaceUid,
-  kind,
-  name,
-  part,
-  type,
-  reason,
-  message,
-}: HistoryEvent): string {
+function deduplicationKey({ namespace, namespaceUid, kind, name, part, type, reason, message }: HistoryEvent): string {
   // Do not normalize the events that record who changed a workload: user1 and user2 are different users.
   const normalized = reason === changeReason ? message : message.replace(/[0-9a-f]{12,}|\d+/g, "#");
   return JSON.stringify([namespace, namespaceUid, kind, name, part, type, reason, normalized]);
 }
 
 /** Merges two entries with the same key, keeping the later message. An Event that was read twice is counted once. */
-export function mergeRepeats(a: HistoryEvent, b: HistoryEvent): HistoryEvent {
+function mergeRepeats(a: HistoryEvent, b: HistoryEvent): HistoryEvent {
   const [older, newer] = a.lastMs <= b.lastMs ? [a, b] : [b, a];
   const isSameEvent = a.uid === b.uid;
   const lastLines = newer.lastLines ?? older.lastLines;

@@ -8,7 +8,7 @@ export interface ApiGroup {
   readonly versions: readonly { readonly version: string; readonly kinds: readonly AnyKind[] }[];
 }
 
-export const everyVerb: readonly string[] = [
+const everyVerb: readonly string[] = [
   "create",
   "delete",
   "deletecollection",

@@ -82,7 +82,7 @@ async function ensure(
 }
 
 /** Adds the missing parts of `desired` to `existing`. Existing labels and annotations take precedence. */
-export function mergeMissingParts(existing: RbacObject, desired: RbacObject): RbacObject {
+function mergeMissingParts(existing: RbacObject, desired: RbacObject): RbacObject {
   const merged: RbacObject = {
     ...existing,
     metadata: {

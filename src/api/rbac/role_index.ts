@@ -128,7 +128,7 @@ function grantsIn(byNamespace: Map<string, Grant[]> | undefined, namespace: stri
   return inNamespace === undefined ? clusterGrants : [...clusterGrants, ...inNamespace];
 }
 
-export function missingRoleMessage({ kind, name }: DeepReadonly<RoleRef>): string {
+function missingRoleMessage({ kind, name }: DeepReadonly<RoleRef>): string {
   return `${kind.toLowerCase()}.${rbacGroup} ${JSON.stringify(name)} not found`;
 }
 

@@ -2,15 +2,7 @@ import type { KubeObject, Observed } from "../../kinds/kind.ts";
 import type { ObjectMeta } from "../../kinds/meta/meta.ts";
 import { copyJson } from "../../lib/json/fields.ts";
 
-export {
-  canonicalJson as jsonText,
-  copyJson,
-  deepFreeze,
-  equalJson,
-  type Fields,
-  ownField,
-  setField,
-} from "../../lib/json/fields.ts";
+export { copyJson, deepFreeze, equalJson, type Fields, ownField, setField } from "../../lib/json/fields.ts";
 
 /** A mutable object in a write request. Its field types have been checked, but its values have not been validated. */
 export interface ApiObject extends KubeObject {

@@ -108,7 +108,7 @@ async function recentWarnings(cli: Cli) {
 }
 
 /** Masks URL credentials, tokens and secret settings, which messages from other software may contain. */
-export function redactSecrets(text: string): string {
+function redactSecrets(text: string): string {
   return text
     .replace(/:\/\/[^\s/@]+@/g, "://***@")
     .replace(/\bexec: ".*/gs, "exec: ***")

@@ -57,7 +57,7 @@ export interface LocalAgent {
  * Checks the local agent's connectivity by requesting its Node from every server. Returns undefined if `dataDir` is not
  * an agent's data directory, or cannot be read.
  */
-export async function inspectLocalAgent({ env }: Pick<Cli, "env">, dataDir: string): Promise<LocalAgent | undefined> {
+async function inspectLocalAgent({ env }: Pick<Cli, "env">, dataDir: string): Promise<LocalAgent | undefined> {
   const read = async (path: string) => new TextDecoder().decode(await env.disk.readFile(`${dataDir}/${path}`));
   const files = await Promise.all([
     read(agentStateFile),

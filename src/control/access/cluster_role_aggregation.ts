@@ -33,7 +33,7 @@ export function runClusterRoleAggregation(context: ControlContext, signal: Abort
 }
 
 /** The selected roles' rules without duplicates, ordered by selector and then by role name. */
-export function aggregatedRules(
+function aggregatedRules(
   { metadata, aggregationRule }: Observed<ClusterRole>,
   roles: readonly Observed<ClusterRole>[],
 ): DeepReadonly<PolicyRule>[] {

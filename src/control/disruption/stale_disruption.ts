@@ -15,7 +15,7 @@ const staleAfterMs = 120_000;
  * clearing. A condition set by a kubelet is never cleared, because the kubelet terminates the pod itself and may take a
  * long time.
  */
-export function msUntilStale(pod: ObservedPod, nowMs: number): number | undefined {
+function msUntilStale(pod: ObservedPod, nowMs: number): number | undefined {
   const { status, reason, lastTransitionTime } = podCondition(pod, "DisruptionTarget") ?? {};
   if (status !== "True" || reason === "TerminationByKubelet" || !isPodActive(pod)) return undefined;
   return Math.max(0, (timeMs(lastTransitionTime) ?? 0) + staleAfterMs - nowMs);

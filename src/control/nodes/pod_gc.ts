@@ -62,7 +62,7 @@ export function planPodGarbage(
  * Whether the pod is a leftover image pull pod. Wherry creates such pods to pull images before it deploys an
  * application, and normally deletes them as soon as they finish. They are left behind if the deployment is interrupted.
  */
-export function isAbandonedPull(pod: ObservedPod, nowMs: number): boolean {
+function isAbandonedPull(pod: ObservedPod, nowMs: number): boolean {
   const { labels, creationTimestamp = "" } = pod.metadata;
   if (labels?.[imagePullLabel] === undefined) return false;
   const ageMs = nowMs - Date.parse(creationTimestamp);

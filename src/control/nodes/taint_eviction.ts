@@ -23,7 +23,7 @@ const nodeLostTaintKeys: ReadonlySet<string> = new Set([
  * How long the pod may stay on a node with this NoExecute taint, in milliseconds: 0 if it does not tolerate the taint,
  * and undefined if there is no limit. The first matching toleration applies.
  */
-export function toleratedMs(pod: ObservedPod, taint: DeepReadonly<Taint>): number | undefined {
+function toleratedMs(pod: ObservedPod, taint: DeepReadonly<Taint>): number | undefined {
   const matching = pod.spec.tolerations?.find((toleration) => tolerates([toleration], taint));
   if (matching === undefined) return 0;
   const { tolerationSeconds } = matching;

@@ -36,7 +36,7 @@ function dnsService(address: string): Service {
 }
 
 /** Returns the DNS Service's Endpoints. Each ready node serves DNS on the first address of its pod CIDR. */
-export function dnsEndpoints(service: ObservedService, nodes: readonly Observed<Node>[]): Endpoints {
+function dnsEndpoints(service: ObservedService, nodes: readonly Observed<Node>[]): Endpoints {
   const addresses: EndpointAddress[] = [];
   for (const { metadata, spec, status } of nodes)
     if (spec.podCIDR && status.conditions?.some(({ type, status }) => type === "Ready" && status === "True"))

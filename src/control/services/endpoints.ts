@@ -31,7 +31,7 @@ const managedByLabel = "endpoints.kubernetes.io/managed-by";
 const managedBy = "endpoint-controller";
 
 /** The desired content of a Service's legacy Endpoints object: pods grouped by their set of ports. */
-export function endpointsOf(service: ObservedService, pods: readonly ObservedPod[]): Endpoints {
+function endpointsOf(service: ObservedService, pods: readonly ObservedPod[]): Endpoints {
   const publishesNotReady = service.spec.publishNotReadyAddresses === true;
   const groups = new Map<string, { readonly ports: EndpointPort[]; readonly pods: ObservedPod[] }>();
   for (const pod of pods) {

@@ -14,7 +14,7 @@ const reason = "UnsupportedProtocol";
  * Returns a message about the ports that are not forwarded, or undefined if there are none. A Service without a
  * ClusterIP uses only DNS, so any protocol works for it.
  */
-export function unservedPortsMessage({ spec }: Observed<Service>): string | undefined {
+function unservedPortsMessage({ spec }: Observed<Service>): string | undefined {
   if (spec.type === "ExternalName" || spec.clusterIP === "None") return undefined;
   const ports = (spec.ports ?? []).filter(({ protocol }) => protocol === "SCTP").map(({ port }) => `${port}/SCTP`);
   if (ports.length === 0) return undefined;

@@ -45,7 +45,7 @@ export interface AttachmentPlan {
 }
 
 /** After this long, a volume is force-detached from a node that is not ready. */
-export const forceDetachAfterMs = 360_000;
+const forceDetachAfterMs = 360_000;
 const outOfServiceTaint = "node.kubernetes.io/out-of-service";
 
 export function planAttachments(observed: AttachmentsOfNode): AttachmentPlan {

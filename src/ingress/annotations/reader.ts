@@ -28,7 +28,7 @@ export interface Omission {
   readonly reason: string | undefined;
 }
 
-export const describeOmission = ({ key, reason }: Omission) => (reason === undefined ? key : `${key} (${reason})`);
+const describeOmission = ({ key, reason }: Omission) => (reason === undefined ? key : `${key} (${reason})`);
 
 /** Whether a waiver, given as the value of its annotation, lists `key` with or without its prefix. */
 export function isWaived(key: string, waiver = ""): boolean {

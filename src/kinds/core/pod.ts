@@ -16,7 +16,7 @@ import {
 import { validateNewPod, validatePodSpec } from "./pod/validation.ts";
 import { podWarnings } from "./pod/warnings.ts";
 
-export { ContainerState, ContainerStatus, PodCondition, PodStatus } from "./pod/status.ts";
+export { ContainerState, ContainerStatus, PodCondition } from "./pod/status.ts";
 
 export const Pod = message("io.k8s.api.core.v1.Pod", {
   apiVersion: optional([], string),

@@ -7,7 +7,7 @@ import { defaultService, prepareServiceForCreate, prepareServiceForUpdate } from
 import { ServiceSpec, ServiceStatus } from "./service/spec.ts";
 import { validateServiceSpec, validateServiceUpdate } from "./service/validation.ts";
 
-export { LoadBalancerIngress, ServicePort, ServiceSpec, ServiceStatus } from "./service/spec.ts";
+export { ServicePort, ServiceStatus } from "./service/spec.ts";
 
 export const Service = message("io.k8s.api.core.v1.Service", {
   apiVersion: optional([], string),

@@ -13,7 +13,7 @@ const compatible32Bit: Readonly<Record<string, string>> = { amd64: "386", arm64:
 /** Converts an architecture name from uname or `docker info` to its GOARCH value. */
 export const goArchitecture = (name: string): string => aliases[name] ?? name;
 
-export const platformName = ({ os, architecture }: Platform): string => `${os || "linux"}/${architecture}`;
+const platformName = ({ os, architecture }: Platform): string => `${os || "linux"}/${architecture}`;
 
 /** Whether a Linux node with this architecture runs the image without emulation. */
 export function canRun(architecture: string, image: Platform): boolean {

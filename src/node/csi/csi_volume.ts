@@ -37,7 +37,7 @@ function secretName(reference: DeepReadonly<SecretReference> | undefined) {
   return { namespace: reference.namespace ?? "", name: reference.name };
 }
 
-export function persistentCsiVolume(name: string, spec: DeepReadonly<PersistentVolumeSpec>): CsiVolume {
+function persistentCsiVolume(name: string, spec: DeepReadonly<PersistentVolumeSpec>): CsiVolume {
   const { csi, accessModes = [], mountOptions = [], volumeMode } = spec;
   if (csi === undefined) throw new Error(`the volume ${name} has no csi source`);
   return {

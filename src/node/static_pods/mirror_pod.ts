@@ -15,7 +15,7 @@ import { statusPatch } from "../pod/status.ts";
 import type { PodStatusReporter } from "../pod/status_writer.ts";
 
 /** A mirror pod's annotation that holds the UID of its static pod. */
-export const mirrorAnnotation = "kubernetes.io/config.mirror";
+const mirrorAnnotation = "kubernetes.io/config.mirror";
 
 const firstDelayMs = 250;
 const maxDelayMs = 10_000;

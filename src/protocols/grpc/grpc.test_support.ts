@@ -85,7 +85,7 @@ export const bytes = (message: string) => new Uint8Array(Buffer.from(message));
  * - Reject: throws when the stream is opened.
  * - Trip: throws from its receiver.
  */
-export function testMethods(record: CallRecord): GrpcMethods {
+function testMethods(record: CallRecord): GrpcMethods {
   return new Map<string, UnaryMethod | StreamMethod>([
     ["/t.T/Echo", { kind: "unary", handle: (request) => request }],
     ["/t.T/EchoLater", { kind: "unary", handle: async (request) => request }],

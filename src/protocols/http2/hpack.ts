@@ -24,7 +24,7 @@ const firstDynamicIndex = staticNames.length;
 /**
  * The default size of the dynamic table, which is the initial value of SETTINGS_HEADER_TABLE_SIZE (RFC 9113, 6.5.2).
  */
-export const defaultTableBytes = 4096;
+const defaultTableBytes = 4096;
 /** The overhead per table entry (RFC 7541, 4.1) and per field of a header list (RFC 9113, 6.5.2). */
 export const entryOverheadBytes = 32;
 

@@ -12,7 +12,7 @@ export interface Command {
 export const bootedPath = "/run/systemd/system";
 
 /** The prefix of the names of all proxy scopes. */
-export const scopePrefix = "wherry-proxy-";
+const scopePrefix = "wherry-proxy-";
 
 /**
  * Wraps the command in a scope. systemd-run registers its own process and then execs the command, so the command keeps

@@ -51,7 +51,7 @@ export function recordCrashLogs(options: CrashLogOptions, signal: AbortSignal): 
  * Returns the statuses of the containers that have failed since `before`, the pod's previous version. Ignores failures
  * older than `sinceMs`, and pods that are being deleted.
  */
-export function newCrashes(pod: Observed<Pod>, before: Observed<Pod> | undefined, sinceMs: number): Status[] {
+function newCrashes(pod: Observed<Pod>, before: Observed<Pod> | undefined, sinceMs: number): Status[] {
   if (pod.metadata.deletionTimestamp !== undefined) return [];
   const previousStatuses = before && statusesOf(before);
   return statusesOf(pod).filter((status) => {

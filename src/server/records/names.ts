@@ -40,7 +40,7 @@ const locksPrefix = "/wherry/name-locks/";
 const lockSeconds = 40;
 
 /** Returns why the applicant cannot have the name, or undefined if it can. It does no I/O. */
-export function nameProblem({ name, role, publicKey }: Applicant, users: NameUsers): string | undefined {
+function nameProblem({ name, role, publicKey }: Applicant, users: NameUsers): string | undefined {
   const { members, agentKey, isExternalServer, hasNode } = users;
   const advice = `choose another --${role === "witness" ? "name" : "node-name"}`;
   const nameTakenMessage = (holder: string, holderKind: string) =>

@@ -49,7 +49,7 @@ async function readMetrics(client: Client, nowMs: number): Promise<string> {
  * Returns the backup metrics of bind mounts, host paths, database dumps and images. They come from the results that the
  * last backup stored, so that a scrape does not need to list every pod.
  */
-export function itemFamilies(statuses: ItemStatuses): Family[] {
+function itemFamilies(statuses: ItemStatuses): Family[] {
   const includedItems = Object.entries(statuses).filter(([, { lastAttempt }]) => lastAttempt.result !== "excluded");
   const gauge = (name: string, help: string, valueFor: (status: ItemStatuses[string]) => number): Family => ({
     name,

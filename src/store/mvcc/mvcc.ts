@@ -455,7 +455,7 @@ function comparatorFor(sort: NonNullable<RangeRequest["sort"]>): (a: Version, b:
   return (a, b) => sign * compare(a, b);
 }
 
-export function withoutValue(version: KeyValue): KeyValue {
+function withoutValue(version: KeyValue): KeyValue {
   const { key, createRevision, modRevision, version: number, lease } = version;
   return { key, value: noBytes, createRevision, modRevision, version: number, lease };
 }

@@ -35,7 +35,7 @@ export interface Proposal {
 }
 
 /** The version of the entry encoding. Appending a new kind to `kinds` does not change it. */
-export const commandFormatVersion = 1;
+const commandFormatVersion = 1;
 /** The version of the set of entry kinds. It increases with each release that adds a kind. */
 export const commandSetVersion = 1;
 export type CommandKind = Command["type"];

@@ -119,7 +119,7 @@ export type PeerResponse =
       readonly members: readonly Member[];
     };
 
-export const peerFormatVersion = 1;
+const peerFormatVersion = 1;
 const frameKinds = [
   "raft",
   "proposals",

@@ -81,7 +81,7 @@ const raftLimits = {
 const maxRetainedEntries = 10_000;
 const maxRetainedBytes = 64 * 1024 * 1024;
 /** The maximum size of an entry in the WAL, excluding its data. */
-export const entryOverhead = 32;
+const entryOverhead = 32;
 /** How long a new leader may need to hear from every live member. */
 const firstContactTimeoutMs = 500;
 /**

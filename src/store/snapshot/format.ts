@@ -57,7 +57,7 @@ export interface LoadedSnapshot {
 const formatVersion = 2;
 const oldestFormatVersion = 1;
 const magic = new Uint8Array([0x57, 0x48, 0x45, 0x52, 0x52, 0x59, 0x53, 0x4e]);
-export const snapshotHeaderBytes = 24;
+const snapshotHeaderBytes = 24;
 const v1HeaderBytes = 12;
 const frameHeaderBytes = 8;
 const targetFrameBytes = 128 * 1024;
@@ -68,7 +68,7 @@ const targetFrameBytes = 128 * 1024;
 const maxFrameBytes = 16 * 1024 * 1024;
 const digestBytes = 32;
 
-export function encodeSnapshotHeader(memberId: bigint): Uint8Array {
+function encodeSnapshotHeader(memberId: bigint): Uint8Array {
   const writer = new ByteWriter(snapshotHeaderBytes);
   writer.raw(magic);
   writer.u32(formatVersion);

@@ -30,7 +30,7 @@ import { crc32 } from "../checksum.ts";
  */
 export const formatVersion = 2;
 const oldestFormatVersion = 1;
-export const segmentHeaderBytes = 64;
+const segmentHeaderBytes = 64;
 export const firstRecordOffset = 512;
 export const recordHeaderBytes = 32;
 export const recordAlignment = 32;

@@ -52,7 +52,7 @@ export const titleOfService = ({ project }: Bundle, { name, workload }: Recorded
  * Returns the services in the new files. For a Compose project, adds what the Compose conversion found out about each
  * service's volumes and variables.
  */
-export function nextServices({ manifests, services }: Bundle, { objects }: Observed) {
+function nextServices({ manifests, services }: Bundle, { objects }: Observed) {
   const keys = new Set(manifests.map(targetKey));
   const referencedObjects = [
     ...manifests,

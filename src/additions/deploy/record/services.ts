@@ -48,7 +48,7 @@ export const overlapsData = (a: NamespacedMount, b: NamespacedMount): boolean =>
   containsData(a, b) || containsData(b, a);
 
 /** Whether two backings may be on the same node. A host directory with an unknown node matches any node. */
-export function isOnSameNode(a: Backing, b: Backing): boolean {
+function isOnSameNode(a: Backing, b: Backing): boolean {
   return a.type !== "hostPath" || b.type !== "hostPath" || !a.node || !b.node || a.node === b.node;
 }
 

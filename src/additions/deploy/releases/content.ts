@@ -20,7 +20,7 @@ import { readReleases, updateReleases } from "./ledger.ts";
 import { appliedReleases } from "./release.ts";
 
 /** The label on a release's Secret. Its value is the deployment's name. */
-export const releaseLabel = "wherry.io/release-of";
+const releaseLabel = "wherry.io/release-of";
 const [contentKey, logKey, buildLogKey] = ["content.json.gz", "log", "build.log.gz"];
 /** Leaves room for the log in a Secret's 1 MiB. */
 const maxStoredBytes = 1_000_000;

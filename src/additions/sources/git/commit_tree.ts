@@ -22,7 +22,7 @@ const maxDepth = 100;
 const maxLinks = 5000;
 
 export const parentOf = (path: string) => path.slice(0, Math.max(0, path.lastIndexOf("/")));
-export const joinPath = (directory: string, name: string) => (directory === "" ? name : `${directory}/${name}`);
+const joinPath = (directory: string, name: string) => (directory === "" ? name : `${directory}/${name}`);
 export const isWithin = (path: string, directory: string) =>
   directory === "" || path === directory || path.startsWith(`${directory}/`);
 

@@ -38,7 +38,7 @@ export function parseCommit(output: string): Commit {
   };
 }
 
-export const maxTreeEntries = 50_000;
+const maxTreeEntries = 50_000;
 
 /** Parses `git ls-tree -r -l -z`. */
 export function parseTree(output: string): Map<string, TreeEntry> {

@@ -5,7 +5,7 @@
 import type { Clock, Timer } from "../../../env/clock.ts";
 import { type PodSettings, podAnnotations } from "./pod_settings.ts";
 
-export const defaultCommandLimitMs = 8 * 3_600_000;
+const defaultCommandLimitMs = 8 * 3_600_000;
 
 interface RunningCommand {
   /** The command times out when the namespace's total used time reaches this value. */

@@ -23,7 +23,7 @@ export interface StreamEffects extends CommandEffects {
   readonly pods: () => readonly Observed<Pod>[];
 }
 
-export const defaultDumpLimitBytes = 1024 ** 4;
+const defaultDumpLimitBytes = 1024 ** 4;
 /**
  * How much of a dump to buffer before starting restic, so that a command that hangs at the start does not occupy
  * restic.

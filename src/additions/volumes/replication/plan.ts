@@ -34,7 +34,7 @@ export const replaceStandbyAfterMs = 10 * 60_000;
  * How long to wait before replacing a standby that is full, cannot store a copy or cannot run the pods. The delay
  * exists because such problems are often brief.
  */
-export const replaceUnusableAfterMs = 30_000;
+const replaceUnusableAfterMs = 30_000;
 /** Standbys that had no space are tried again after this long. */
 const retryFullNodeAfterMs = 3_600_000;
 

@@ -77,7 +77,7 @@ const resultTypeByPatchType: Readonly<Record<string, string>> = {
   JSONPatch: "list(JSONPatch)",
 };
 
-export function mutationSource({ applyConfiguration, jsonPatch }: DeepReadonly<Mutation>): string {
+function mutationSource({ applyConfiguration, jsonPatch }: DeepReadonly<Mutation>): string {
   return (applyConfiguration ?? jsonPatch)?.expression ?? "";
 }
 

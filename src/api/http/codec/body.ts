@@ -118,7 +118,7 @@ export function decodePatch(body: Uint8Array, context: BodyContext): DecodedBody
   }
 }
 
-export function unsupportedMediaType(types: readonly string[]): StatusError {
+function unsupportedMediaType(types: readonly string[]): StatusError {
   return new StatusError(
     415,
     "UnsupportedMediaType",

@@ -4,7 +4,7 @@
  */
 const truthyPattern = /^(1|t|true)$/i;
 
-export function wantsPretty(url: URL): boolean {
+function wantsPretty(url: URL): boolean {
   return url.search.includes("pretty") && truthyPattern.test(url.searchParams.get("pretty") ?? "");
 }
 

@@ -5,7 +5,7 @@ import type { Entry } from "./object_storage.ts";
 
 /** How often a node's Lease is persisted, regardless of how often the kubelet renews it. */
 const persistEveryMs = 10 * 60_000;
-export const nodeLeaseNamespace = "kube-node-lease";
+const nodeLeaseNamespace = "kube-node-lease";
 const leasePrefix = "/registry/coordination.k8s.io/leases/";
 const nodeLeasePrefix = `${leasePrefix}${nodeLeaseNamespace}/`;
 

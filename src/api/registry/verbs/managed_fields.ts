@@ -36,7 +36,7 @@ export function versionsOf({ kinds }: Pick<Registry, "kinds">, kind: AnyKind): V
   };
 }
 
-export function updaterOf(kind: AnyKind, { name, subresource }: FieldManager): Manager {
+function updaterOf(kind: AnyKind, { name, subresource }: FieldManager): Manager {
   return { manager: name, operation: "Update", apiVersion: kind.apiVersion, subresource };
 }
 

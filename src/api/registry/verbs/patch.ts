@@ -81,7 +81,7 @@ function objectPatch(body: unknown): Fields {
  * Builds the 415 for an unsupported patch type. Pass false for a custom resource, which does not accept strategic merge
  * patches.
  */
-export function unknownPatchType(acceptsStrategicMerge = true): StatusError {
+function unknownPatchType(acceptsStrategicMerge = true): StatusError {
   const merges = [
     "application/merge-patch+json",
     ...(acceptsStrategicMerge ? ["application/strategic-merge-patch+json"] : []),

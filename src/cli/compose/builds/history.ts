@@ -66,7 +66,7 @@ function parseEntries(json: unknown): Entry[] {
  * Returns the cluster-built image that the service runs unless it is built again, or undefined if it runs its tag.
  * The last build or the last deploy decides, whichever came later.
  */
-export function currentImage(history: BuildHistory, { service, image: tag }: TaggedService) {
+function currentImage(history: BuildHistory, { service, image: tag }: TaggedService) {
   const entries = history.entries.filter((entry) => entry.service === service);
   const newest = entries.find((entry) => entry.tag === tag);
   const deployed = history.deployedImage(service);

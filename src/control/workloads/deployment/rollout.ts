@@ -60,8 +60,8 @@ export const totalReplicas = (drafts: Drafts) => drafts.reduce((sum, draft) => s
  * will lose pods that its status still counts. Kubernetes does not apply this cap, and can therefore exceed
  * maxUnavailable.
  */
-export const availableOf = (draft: Draft) => Math.min(draft.observed.status.availableReplicas ?? 0, draft.replicas);
-export const totalAvailable = (drafts: Drafts) => drafts.reduce((sum, draft) => sum + availableOf(draft), 0);
+const availableOf = (draft: Draft) => Math.min(draft.observed.status.availableReplicas ?? 0, draft.replicas);
+const totalAvailable = (drafts: Drafts) => drafts.reduce((sum, draft) => sum + availableOf(draft), 0);
 
 /** Oldest first. */
 export function byCreation(a: Draft, b: Draft): number {

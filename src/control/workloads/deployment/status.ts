@@ -90,7 +90,7 @@ export function setCondition(
   status.conditions?.push({ ...condition, lastUpdateTime: now, lastTransitionTime: transition });
 }
 
-export function removeCondition(status: DeploymentStatus, type: string): void {
+function removeCondition(status: DeploymentStatus, type: string): void {
   status.conditions = (status.conditions ?? []).filter((condition) => condition.type !== type);
 }
 

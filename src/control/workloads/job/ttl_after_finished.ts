@@ -36,7 +36,7 @@ export function runTtlAfterFinished(context: ControlContext, signal: AbortSignal
 }
 
 /** Milliseconds until the TTL expires. Undefined if the Job has no TTL, has not finished, or is being deleted. */
-export function msUntilExpiry(job: Observed<Job>, nowMs: number): number | undefined {
+function msUntilExpiry(job: Observed<Job>, nowMs: number): number | undefined {
   const { ttlSecondsAfterFinished } = job.spec;
   const finishCondition = trueCondition(job, "Complete") ?? trueCondition(job, "Failed");
   const finishedAtMs = timeMs(finishCondition?.lastTransitionTime);

@@ -21,7 +21,7 @@ export interface NetlinkMessage {
 }
 
 const bufferBytes = 256 * 1024;
-export const errorMessageType = 2;
+const errorMessageType = 2;
 const doneMessageType = 3;
 
 /** Opens a netfilter netlink socket. Returns undefined if that fails, or if this runtime cannot call the C library. */

@@ -6,7 +6,7 @@
 /** An attribute: its type, and either bytes or nested attributes. */
 export type Attribute = readonly [type: number, value: Uint8Array | readonly Attribute[]];
 
-export const requestFlag = 1;
+const requestFlag = 1;
 export const ackFlag = 4;
 export const dumpFlag = 0x300;
 export const createFlag = 0x400;

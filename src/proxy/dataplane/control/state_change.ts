@@ -27,9 +27,9 @@ export interface ListChange<T> {
   readonly drop: readonly string[];
 }
 
-export const listenerKey = ({ key }: Listener) => key;
+const listenerKey = ({ key }: Listener) => key;
 /** Returns the sort key of a Service's DNS records. The trailing colon makes these keys sort like listener keys. */
-export const dnsServiceKey = ({ namespace, name }: NamedService) => `${namespace}/${name}:`;
+const dnsServiceKey = ({ namespace, name }: NamedService) => `${namespace}/${name}:`;
 
 const isSame = (a: unknown, b: unknown) => a === b || JSON.stringify(a) === JSON.stringify(b);
 

@@ -133,7 +133,7 @@ export const pseudoHeaders = (method: string, path: string, host = "a"): string[
  * Summarizes the received frames by stream ID: the response statuses, followed by "end" or "reset CODE". A GOAWAY frame
  * appears as "goaway" on stream 0.
  */
-export function http2Outcomes(received: string): Record<number, string> {
+function http2Outcomes(received: string): Record<number, string> {
   const bytes = Buffer.from(received, "latin1");
   const decoder = new HpackDecoder();
   const outcomes: Record<number, string> = {};

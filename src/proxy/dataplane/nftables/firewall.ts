@@ -32,7 +32,7 @@ const ownRules = (saved: string): string[] => saved.match(/(?<=^-A ).*--comment 
  * Returns the accept rules, as "CHAIN rule", that are missing from `saved` (the output of `iptables-save -t filter`).
  * Omit `address` for ip6tables.
  */
-export function missingRules(saved: string, address?: string): string[] {
+function missingRules(saved: string, address?: string): string[] {
   const lines = saved.split("\n");
   const isOurs = (line: string) => line.includes("--comment wherry-proxy ");
   const inputMayDrop = lines.some(

@@ -59,7 +59,7 @@ export const externalIndexOffset = 65_536;
 
 const isLoopback = (address: string) => address.startsWith("127.");
 
-export function exposureOf({ exposure, frontend }: Listener): Exposure {
+function exposureOf({ exposure, frontend }: Listener): Exposure {
   return exposure ?? (frontend.type === "nodePort" ? "outside" : "cluster");
 }
 

@@ -18,7 +18,7 @@ import {
 /** The service behind each endpoint. Keys look like "port 1", "loopback port 1" and "route site0". */
 export type PublishedEndpoints = ReadonlyMap<string, string>;
 
-export function publishedBy(services: readonly Service[]): PublishedEndpoints {
+function publishedBy(services: readonly Service[]): PublishedEndpoints {
   return new Map(
     services.flatMap(({ name, ports, route }) => [
       ...ports.map(({ number, isLoopback }) => [`${isLoopback ? "loopback " : ""}port ${number}`, name] as const),

@@ -51,7 +51,7 @@ export function kvService(store: ClusterStore): Handler[] {
 }
 
 /** Converts a request's key and range end to a `KeyRange`. As in etcd, an empty range end selects a single key. */
-export function keyRangeOf(key: Uint8Array, rangeEnd: Uint8Array): KeyRange {
+function keyRangeOf(key: Uint8Array, rangeEnd: Uint8Array): KeyRange {
   if (key.length === 0) throw etcdError("emptyKey");
   return rangeEnd.length === 0 ? { key } : { key, end: rangeEnd };
 }

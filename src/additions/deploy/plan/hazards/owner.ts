@@ -70,7 +70,7 @@ function deploymentTakeoverHazard(comparison: Comparison): Hazard | undefined {
  * Returns the other deployments whose records list the object. `takeovers` is how many times the object had changed
  * owners when that deployment applied it.
  */
-export function competingDeployments(
+function competingDeployments(
   { others }: Observed,
   live: LiveObject,
 ): { record: DeploymentRecord; takeovers: number }[] {

@@ -9,7 +9,7 @@ import { RequestVariables } from "./request_variables.ts";
 import { isWithin } from "./sources.ts";
 import { type AccessRequest, type AccessVerdict, allowed, denied } from "./verdict.ts";
 
-export type { AccessRequest, AccessVerdict };
+export type { AccessVerdict };
 export type AccessControlOptions = ForwardAuthOptions;
 
 /**

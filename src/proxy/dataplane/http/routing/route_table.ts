@@ -6,7 +6,7 @@ import type { Pattern } from "./pattern.ts";
 import { asBytes, normalisePath, pathOf } from "./request_path.ts";
 import { type Condition, conditionsOf, pathTest, type RoutedRequest } from "./route_conditions.ts";
 
-export { headerValue, type RoutedRequest } from "./route_conditions.ts";
+export { headerValue } from "./route_conditions.ts";
 
 export interface Match<T> {
   readonly route: HttpRoute;
