@@ -234,6 +234,35 @@ test("promoting an outdated standby is manual, and needs --allow-mixed if its co
     expect(await records()).toMatchObject([{ holder: standby.name }, { holder: standby.name }]);
   }));
 
+test("deleting the holder's Node does not promote a copy that is older than maxLoss", () =>
+  run(automaticFailover, async ({ holder, standby, third, wait, until, untilAll, records }) => {
+    const restoreDisk = saveDisk(standby);
+    await wait(50_000);
+    powerOff(holder);
+    powerOff(standby);
+    restoreDisk();
+    const started = standby.start();
+    await until("deleted", () =>
+      third.client.delete(nodeKind, { name: holder.name }).then(
+        () => true,
+        () => false,
+      ),
+    );
+    await started;
+    await untilAll("decided", (record) => record.state === "Behind" || record.holder === standby.name);
+    const behind = { holder: holder.name, reason: expect.stringContaining("maxLoss") };
+    expect(await records()).toMatchObject([behind, behind]);
+  }));
+
+test("deleting the holder's Node does not prevent a failover to a current copy", () =>
+  run(automaticFailover, async ({ holder, standby, third, wait, runsOn, records }) => {
+    powerOff(holder);
+    await wait(25_000);
+    await third.client.delete(nodeKind, { name: holder.name });
+    await runsOn(standby);
+    expect(await records()).toMatchObject([{ holder: standby.name }, { holder: standby.name }]);
+  }));
+
 test("a full standby is replaced, and a former holder with a nested subvolume is reported", () =>
   run({ maxLoss: "20s" }, async ({ holder, standby, third, names, untilAll, until, wherry, runsOn, kept }) => {
     standby.pool.isFull = true;

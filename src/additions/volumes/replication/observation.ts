@@ -52,6 +52,8 @@ export interface Observation {
   readonly nowMs: number;
   /** The cluster's nodes, with the best standby candidate first. */
   readonly nodes: readonly NodeState[];
+  /** The estimated time since each deleted node failed. It has only the nodes whose deletion this leader saw. */
+  readonly deletedNodes?: ReadonlyMap<string, Pick<NodeState, "sinceFailureMs">>;
   /**
    * Whether the cluster keeps its quorum if one server fails: it has at least three voting members, or an external
    * etcd.

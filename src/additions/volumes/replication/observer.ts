@@ -67,6 +67,8 @@ export class Observer {
   readonly #histories = new Map<string, History>();
   readonly #readyUnknownSinceMs = new Map<string, number>();
   readonly #unavailableSinceMs = new Map<string, number>();
+  /** For each deleted Node, when it became unreachable or else was deleted, by the monotonic clock. */
+  readonly #deletedNodeLostAtMs = new Map<string, number>();
 
   /** Calls `enqueue` for each volume whose plan may have changed. */
   constructor(options: ObserverOptions, enqueue: (volume: Volume) => void) {
@@ -110,7 +112,17 @@ export class Observer {
       );
       for (const volume of volumes.list()) enqueue(volume);
     };
-    informers.of(nodeKind).on({ add: nodeChanged, update: nodeChanged, delete: nodeChanged });
+    informers.of(nodeKind).on({
+      add: (node) => {
+        this.#deletedNodeLostAtMs.delete(node.metadata.name);
+        nodeChanged(node);
+      },
+      update: nodeChanged,
+      delete: (node) => {
+        this.#deletedNodeLostAtMs.set(node.metadata.name, options.clock.monotonicMs() - this.#lostForMs(node));
+        nodeChanged(node);
+      },
+    });
     void informers.synced().then(() => {
       this.hasSynced = true;
     });
@@ -166,6 +178,12 @@ export class Observer {
         .list()
         .toSorted((a, b) => rank(a) - rank(b) || a.metadata.name.localeCompare(b.metadata.name))
         .map((node) => this.#nodeState(node, group)),
+      deletedNodes: new Map(
+        [...this.#deletedNodeLostAtMs].map(([name, lostAtMs]) => [
+          name,
+          { sinceFailureMs: this.#sinceFailureMs(name, clock.monotonicMs() - lostAtMs, group) },
+        ]),
+      ),
       nowMs: clock.now(),
       toleratesServerFailure: this.#options.toleratesServerFailure(),
     };
@@ -205,21 +223,31 @@ export class Observer {
     for (const { unschedulableSinceMs } of histories)
       this.#trackSince(unschedulableSinceMs, name, unschedulableReason !== undefined);
     const readyUnknownForMs = this.#elapsed(this.#readyUnknownSinceMs.get(name));
-    // Also use the condition's timestamp, because this leader may have been elected after the node was lost.
-    const nowMs = this.#options.clock.now();
-    const conditionAgeMs = Math.max(readyUnknownForMs ?? 0, nowMs - (timeMs(ready?.lastTransitionTime) ?? nowMs));
-    const armedForMs = histories.flatMap(({ armedAtMs }) => this.#elapsed(armedAtMs) ?? []);
     return {
       name,
       isServer,
       isReady,
       isCordoned: node.spec.unschedulable === true,
       readyUnknownForMs,
-      sinceFailureMs: Math.min(conditionAgeMs + this.#options.failureDetectionMs(name), ...armedForMs),
+      sinceFailureMs: this.#sinceFailureMs(name, this.#lostForMs(node), group),
       unavailableForMs: this.#elapsed(this.#unavailableSinceMs.get(name)) ?? 0,
       unschedulableReason,
       unschedulableForMs: this.#elapsed(histories[0]?.unschedulableSinceMs.get(name)) ?? 0,
     };
+  }
+
+  /** How long the node's Ready condition has been Unknown, or 0 if it is not Unknown. */
+  #lostForMs(node: Observed<Node>): number {
+    const observedForMs = this.#elapsed(this.#readyUnknownSinceMs.get(node.metadata.name));
+    if (observedForMs === undefined) return 0;
+    // Also use the condition's timestamp, because this leader may have been elected after the node was lost.
+    const nowMs = this.#options.clock.now();
+    return Math.max(observedForMs, nowMs - (timeMs(readyOf(node)?.lastTransitionTime) ?? nowMs));
+  }
+
+  #sinceFailureMs(nodeName: string, lostForMs: number, { members }: ReplicaGroup): number {
+    const armedForMs = members.flatMap((member) => this.#elapsed(this.#historyOf(member).armedAtMs) ?? []);
+    return Math.min(lostForMs + this.#options.failureDetectionMs(nodeName), ...armedForMs);
   }
 
   #historyOf({ name, volume, record }: Member): History {

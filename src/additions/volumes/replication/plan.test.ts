@@ -181,6 +181,13 @@ test("does not fail over to a copy that is missing more than maxLoss of writes",
   }
 });
 
+test("the copy's full age counts against maxLoss if the failure time of a deleted holder is unknown", () => {
+  const nodes = [{ name: "b", ...healthyNode }];
+  const stateAt = (ageMs: number) =>
+    nextRecord({ copiedAt }, {}, { nodes, status: { ...standbyStatus, ageMs } })?.state;
+  expect([stateAt(60_000), stateAt(61_000)]).toEqual(["Fencing", "Behind"]);
+});
+
 test("a group is promoted from its newest set of snapshots taken at the same instant", () => {
   const withCopies = (...names: string[]) => ({
     ...standbyStatus,

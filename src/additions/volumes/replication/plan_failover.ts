@@ -62,7 +62,9 @@ export function planLostHolder(observation: HolderObservation): Plan {
   const { holderVolumes, holder } = observation;
   const node = nodeOf(observation, holder);
   // A deleted Node may still be running, so it is fenced like an unreachable node.
-  const { readyUnknownForMs = 0, sinceFailureMs } = node ?? { readyUnknownForMs: Infinity, sinceFailureMs: Infinity };
+  const { readyUnknownForMs = 0 } = node ?? { readyUnknownForMs: Infinity };
+  // If the time of the failure is unknown, assume that the holder has been writing until now.
+  const sinceFailureMs = (node ?? observation.deletedNodes?.get(holder))?.sinceFailureMs ?? 0;
   const cancelMovePlan = planRecordUpdate(
     holderVolumes,
     ({ state, requested }) =>
@@ -72,7 +74,7 @@ export function planLostHolder(observation: HolderObservation): Plan {
         reason: `node ${holder} was lost during the move`,
       },
   );
-  const preliminaryPlan = cancelMovePlan ?? planCopyTimeUpdate(observation, node?.sinceFailureMs ?? 0);
+  const preliminaryPlan = cancelMovePlan ?? planCopyTimeUpdate(observation, sinceFailureMs);
   if (preliminaryPlan !== undefined) return preliminaryPlan;
 
   const isFencing = holderVolumes.every(({ record }) => record.state === "Fencing");
