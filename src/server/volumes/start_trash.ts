@@ -1,5 +1,6 @@
 import { NodeTrash } from "../../additions/volumes/trash/node_trash.ts";
 import { readTrashOf, serveTrash } from "../../additions/volumes/trash/operations.ts";
+import { isClaimRestored } from "../../additions/volumes/trash/restored_claims.ts";
 import { EventRecorder } from "../../client/events.ts";
 import type { VolumeContext } from "./volume_context.ts";
 
@@ -24,6 +25,7 @@ export function startTrash(context: VolumeContext): NodeTrash {
     retentionMs: config.trashRetentionMs,
     thresholds: config.node.eviction.thresholds,
     listOnNode: (otherNode) => readTrashOf(context, otherNode),
+    isClaimRestored: (entry) => isClaimRestored(client, entry),
     onPurgedEarly({ volume: { metadata, spec }, reason }, hasOtherCopy) {
       const volumeDescription = spec.claimRef?.name
         ? `claim ${spec.claimRef.namespace}/${spec.claimRef.name}`

@@ -211,6 +211,32 @@ test.each(["is deleted", "returns"])(
     }),
 );
 
+test.each([1, 2])("a node that missed the restore keeps the trashed data of a claim (deletions: %i)", (deletions) =>
+  simulate(1, async (sim) => {
+    const { server, agent, complete, wherry, write, restoreStore } = await startAndBackUp(sim, app("db"));
+    const objects = JSON.stringify({ apiVersion: "v1", kind: "List", items: app("db") });
+    for (let count = 0; count < deletions; count++) {
+      await wherry("apply -f -", objects);
+      await sim.clock.advance(15_000);
+      await write(agent, "newer");
+      await wherry("delete -f -", objects);
+      await sim.clock.advance(60_000);
+    }
+    agent.cutPower();
+    await restoreStore();
+    await wherry("delete node a1");
+    await sim.clock.advance(180_000);
+    expect(containerData(server)).toEqual(["db saved"]);
+    await complete(agent.start());
+    await sim.clock.advance(90_000);
+    const listing = await wherry("undelete --list -o json");
+    expect(listing.match(/"keptBecause"/g) ?? []).toHaveLength(deletions);
+    await wherry(`undelete pvc db --replace --id ${/"id": "(\w+)"/.exec(listing)?.[1]}`);
+    await sim.clock.advance(60_000);
+    expect(containerData(agent)).toEqual(["db newer"]);
+  }),
+);
+
 test("the server gets the workloads of a deleted node that had no data", () =>
   simulate(1, async (sim) => {
     const stateless = app("web", { ...onAgent, volumes: [{ name: "data", emptyDir: {} }] }).slice(1);

@@ -22,7 +22,7 @@ async function setUp({ clock, random, log, signal }: Simulation, retentionMs = 7
   const paths = { dataDir: "/data", baseDirectory: "/data/storage" };
   let stop = new AbortController();
   signal.addEventListener("abort", () => stop.abort());
-  const start = () => {
+  const start = (isClaimRestored?: () => Promise<boolean>) => {
     stop.abort();
     stop = new AbortController();
     const trash = new NodeTrash({
@@ -34,6 +34,7 @@ async function setUp({ clock, random, log, signal }: Simulation, retentionMs = 7
       diskStats,
       retentionMs,
       thresholds,
+      isClaimRestored,
       ...paths,
     });
     void trash.run(stop.signal);
@@ -60,6 +61,34 @@ test("data expires after the retention period, even if the clock jumps forward",
     expect(await names(trash)).toEqual(["a"]);
     await clock.advance(2 * hourMs);
     expect(await files.list(`${base}/.trash`)).toEqual([]);
+  }));
+
+test("data does not expire while its claim cannot be read, or once the claim is restored", () =>
+  simulate(1, async (sim) => {
+    const { clock, start, put, names } = await setUp(sim, hourMs);
+    let isClaimRestored = () => new Promise<boolean>(() => {});
+    const trash = start(() => isClaimRestored());
+    await put(trash, "a");
+    await clock.advance(2 * hourMs);
+    isClaimRestored = async () => true;
+    await clock.advance(hourMs);
+    isClaimRestored = async () => false;
+    await put(trash, "b");
+    await clock.advance(2 * hourMs);
+    expect(await names(trash)).toEqual(["a"]);
+  }));
+
+test("disk pressure does not purge data once the claim is restored", () =>
+  simulate(1, async (sim) => {
+    const { clock, diskStats, start, put, names } = await setUp(sim);
+    let isRestored = false;
+    const trash = start(async () => isRestored);
+    await put(trash, "a");
+    await clock.advance(hourMs);
+    isRestored = true;
+    diskStats.stats = { ...diskStats.stats, availableBytes: 0 };
+    await clock.advance(3 * 60_000);
+    expect(await names(trash)).toEqual(["a"]);
   }));
 
 test("a wrong clock at startup purges nothing if it is corrected within 12 hours", () =>

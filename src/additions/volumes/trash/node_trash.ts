@@ -6,12 +6,13 @@
  */
 
 import { z } from "zod";
-import { type Clock, sleep } from "../../../env/clock.ts";
+import { abortAfter, type Clock, sleep } from "../../../env/clock.ts";
 import type { Disk } from "../../../env/disk.ts";
 import { describeError, type Log } from "../../../env/log.ts";
 import type { Random } from "../../../env/random.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
 import { isReplicated, replicaRecordOf } from "../../../kinds/storage/replicated.ts";
+import { aborted } from "../../../lib/abort.ts";
 import { isRecord } from "../../../lib/record.ts";
 import { KeyedMutex } from "../../../node/csi/keyed_mutex.ts";
 import { conditionOf, isMet } from "../../../node/eviction/pressure.ts";
@@ -48,6 +49,8 @@ export interface NodeTrashOptions {
   readonly thresholds: readonly Threshold[];
   /** Lists the trash entries of another node. Throws if that node does not respond. */
   readonly listOnNode?: ((nodeName: string) => Promise<readonly TrashEntry[]>) | undefined;
+  /** Whether a cluster restore has brought back the entry's claim. Throws if the API is unavailable. */
+  readonly isClaimRestored?: ((entry: TrashEntry) => Promise<boolean>) | undefined;
   /** Called after data was deleted before its retention had passed, because its disk is short of space. */
   readonly onPurgedEarly?: ((entry: TrashEntry, hasOtherCopy: boolean) => void) | undefined;
 }
@@ -58,6 +61,7 @@ export const trashIndexName = "trash.json";
 export const TrashIndex = z.object({ version: z.literal(1), baseDirectories: z.array(z.string()) });
 
 const checkEveryMs = 60_000;
+const claimTimeoutMs = 5000;
 /** The threshold for purging that applies even if eviction is turned off. */
 const fallbackThreshold: Threshold = { signal: "nodefs.available", minAvailable: { percent: 1 }, graceMs: 0 };
 
@@ -77,6 +81,8 @@ export class NodeTrash implements Trash {
   /** The lock keys are entry IDs, and "index" for the index file. */
   readonly #mutex = new KeyedMutex();
   readonly #expiry: Expiry;
+  /** The IDs of the entries whose claim this process has found to be still deleted. */
+  readonly #checkedIds = new Set<string>();
   /** Aborted by `put` to wake the `run` loop, which sleeps much longer while the trash is empty. */
   #wakeUp = new AbortController();
 
@@ -251,6 +257,27 @@ export class NodeTrash implements Trash {
     }
   }
 
+  /**
+   * Marks the entry as restored if a cluster restore has brought back its claim, because a restore cannot mark the
+   * entries of a node that is down. Returns "unknown" if the API is unavailable.
+   */
+  async #markIfRestored(entry: TrashEntry): Promise<"restored" | "unchanged" | "unknown"> {
+    const { clock, log, isClaimRestored } = this.#options;
+    if (entry.reason !== "deleted" || isClaimRestored === undefined) return "unchanged";
+    const { signal, cancel } = abortAfter(clock, claimTimeoutMs);
+    const isRestored = await Promise.race([isClaimRestored(entry), aborted(signal)])
+      .catch((error: unknown) => log.debug("cannot read a deleted volume's claim", { error: describeError(error) }))
+      .finally(cancel);
+    if (isRestored === undefined) return "unknown";
+    if (!isRestored) {
+      this.#checkedIds.add(entry.id);
+      return "unchanged";
+    }
+    log.warn(`the trash has later data of a restored claim; see "wherry undelete --list"`, { path: entry.path });
+    await this.#logFailure(() => this.markRestored(dataKeyOf(entry)));
+    return "restored";
+  }
+
   /** Permanently deletes an entry. It does nothing if the entry does not exist. */
   async purge(id: string): Promise<void> {
     const entry = (await this.#records()).find((each) => each.id === id);
@@ -284,6 +311,8 @@ export class NodeTrash implements Trash {
   /** The entries that may be purged early, in the order in which to purge them. */
   async #purgeCandidates(entries: readonly TrashEntry[]) {
     const ranked = entries.map(async (entry) => {
+      // Purge even if the API is unavailable, because the full disk may be the cause.
+      if ((await this.#markIfRestored(entry)) === "restored") return [];
       const rank = purgeRank(entry, await this.#stateOf(entry));
       const purge = async () => {
         if (await this.#purge(entry, "disk pressure")) this.#options.onPurgedEarly?.(entry, rank === 0);
@@ -313,11 +342,17 @@ export class NodeTrash implements Trash {
         isEmpty = records.length === 0;
         this.#expiry.retainOnly(records.map(({ id }) => id));
         let isLowOnSpace = false;
+        let isApiAvailable = true;
         for (const entry of records) {
           if (signal.aborted) return;
           const isExpired = this.#expiry.isExpired(entry.id, entry.trashedAtMs);
+          if (isApiAvailable && (isExpired || !this.#checkedIds.has(entry.id))) {
+            const result = await this.#markIfRestored(entry);
+            if (result === "restored") continue;
+            isApiAvailable = result !== "unknown";
+          }
           if (!(await this.#exists(entry.path))) await this.#logFailure(() => this.#purge(entry, "leftover"));
-          else if (isExpired && whyKeepEntry(entry, await this.#stateOf(entry)) === undefined)
+          else if (isExpired && isApiAvailable && whyKeepEntry(entry, await this.#stateOf(entry)) === undefined)
             await this.#logFailure(() => this.#purge(entry, "expired"));
           else isLowOnSpace ||= await this.#isLowOnSpace(entry, thresholds);
         }
@@ -351,6 +386,7 @@ export class NodeTrash implements Trash {
       }
       await storage.remove(purgingPathOf(entry));
       await disk.remove(recordPathOf(entry));
+      this.#checkedIds.delete(entry.id);
       return hasData;
     });
   }
