@@ -1,10 +1,13 @@
 import { expect, setDefaultTimeout, test } from "bun:test";
+import { internalCaConfigMap } from "../../additions/wherry_api/networking/tls_annotation.ts";
 import { challengePath, challengeSecret } from "../../ingress/managed_tls.ts";
+import { configMapKind } from "../../kinds/core/config_map.ts";
 import { secretKind } from "../../kinds/core/secret.ts";
 import { ingressKind } from "../../kinds/networking/ingress.ts";
 import { startTestCa } from "./acme/ca.test_support.ts";
 import { certificateId } from "./acme/renewal_info.ts";
 import { CertificateCluster, certificateFor, nodeAddress, pki } from "./certificates.test_support.ts";
+import { issueInternally } from "./internal_ca.ts";
 import { secretText } from "./secret_data.ts";
 
 setDefaultTimeout(60_000);
@@ -210,4 +213,13 @@ test.concurrent("orders a certificate unless the host's AAAA record points to an
   );
   expect(await cluster.event("silent CertificateCheckAAAA")).toContain("(2001:db8::3) is not reachable");
   expect(fixture.orders().sort()).toEqual(["only.example.com", "silent.example.com"]);
+});
+
+test.concurrent("publishes the new internal CA after its Secret is re-created", async () => {
+  using cluster = new CertificateCluster();
+  const { client } = cluster;
+  await issueInternally(client, pki, [host]);
+  await client.delete(secretKind, { namespace: "kube-system", name: "wherry-internal-authority" });
+  const { certificatePem } = await issueInternally(client, pki, [host]);
+  expect(certificatePem).toEndWith((await client.get(configMapKind, internalCaConfigMap)).data?.["ca.crt"] ?? "no CA");
 });

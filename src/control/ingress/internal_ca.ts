@@ -36,8 +36,10 @@ async function ensureCa(client: Client, pki: Pick<Pki, "createCa">): Promise<Key
     await mergeIntoSecret(client, caSecret, texts, { type: "kubernetes.io/tls" });
   }
   const data = { "ca.crt": pair.certificatePem };
-  await client.create(configMapKind, { metadata: { ...internalCaConfigMap }, data }).catch((error: unknown) => {
+  await client.create(configMapKind, { metadata: { ...internalCaConfigMap }, data }).catch(async (error: unknown) => {
     if (!isAlreadyExists(error)) throw error;
+    // The ConfigMap has an earlier CA if the Secret was deleted or replaced.
+    await client.patch(configMapKind, internalCaConfigMap, "application/merge-patch+json", { data });
   });
   return pair;
 }
