@@ -5,7 +5,7 @@ import { type ConfigMap, configMapKind } from "../../kinds/core/config_map.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
 import { type ServiceAccount, serviceAccountKind } from "../../kinds/core/service_account.ts";
 import type { Observed } from "../../kinds/kind.ts";
-import { isAlreadyExists, StatusError } from "../../kinds/meta/status_error.ts";
+import { isAlreadyExists, isNamespaceTerminating } from "../../kinds/meta/status_error.ts";
 import type { ControlContext } from "../context.ts";
 
 export const rootCaName = "kube-root-ca.crt";
@@ -60,7 +60,6 @@ async function ensureCreated(create: () => Promise<unknown>): Promise<void> {
   try {
     await create();
   } catch (error) {
-    const isTerminating = error instanceof StatusError && error.code === 403;
-    if (!isAlreadyExists(error) && !isTerminating) throw error;
+    if (!isAlreadyExists(error) && !isNamespaceTerminating(error)) throw error;
   }
 }
