@@ -36,7 +36,9 @@ export async function checkHostPath(
     return path;
   }
   if (type === "FileOrCreate") {
-    if ((await files.kindOf(path)) === undefined) await files.writeFile(path, new Uint8Array(), 0o644);
+    const kind = await files.kindOf(path);
+    if (kind === undefined) await files.writeFile(path, new Uint8Array(), 0o644);
+    else if (kind !== "file") throw new VolumeError(name, `hostPath type check failed: ${path} is not a file`);
     return path;
   }
   const expected = hostPathKinds[type];
