@@ -15,7 +15,6 @@ export function nodeFrontends({ status }: Observed<Node>): Frontend[] {
 }
 
 export function gatewayFrontends({ spec, status }: Observed<Gateway>): Frontend[] {
-  if (spec.gatewayClassName !== "wherry") return [];
   const ports = spec.listeners.flatMap(({ protocol, port }) =>
     protocol === "HTTP" || protocol === "HTTPS" ? [port] : [],
   );

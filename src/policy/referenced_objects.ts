@@ -7,6 +7,7 @@ import { type Namespace, namespaceKind } from "../kinds/core/namespace.ts";
 import { type Node, nodeKind } from "../kinds/core/node.ts";
 import { type Pod, podKind } from "../kinds/core/pod.ts";
 import { type Gateway, gatewayKind } from "../kinds/gateway/gateway.ts";
+import { type GatewayClass, gatewayClassKind, gatewayController } from "../kinds/gateway/gateway_class.ts";
 import type { KubeObject, Observed } from "../kinds/kind.ts";
 import type { Frontend } from "./ingress_proxy.ts";
 import { policyPod } from "./policy_pod.ts";
@@ -29,6 +30,7 @@ export class ReferencedObjects {
   readonly #namespaces: Informer<Namespace>;
   readonly #nodes: Informer<Node>;
   readonly #gateways: Informer<Gateway>;
+  readonly #gatewayClasses: Informer<GatewayClass>;
   readonly #shutdown = new AbortController();
   readonly synced: Promise<unknown>;
 
@@ -49,14 +51,23 @@ export class ReferencedObjects {
     this.pods = watch(new Informer(podKind, options), (pod) => policyPod(pod, options.nodeName));
     this.#namespaces = watch(new Informer(namespaceKind, options), ({ metadata }) => metadata.labels);
     this.#nodes = watch(new Informer(nodeKind, options), nodeFrontends);
-    this.#gateways = watch(new Informer(gatewayKind, options), gatewayFrontends);
+    this.#gateways = watch(new Informer(gatewayKind, options), (gateway) => [
+      gateway.spec.gatewayClassName,
+      gatewayFrontends(gateway),
+    ]);
+    this.#gatewayClasses = watch(new Informer(gatewayClassKind, options), ({ spec }) => spec.controllerName);
     // Do not wait for Gateways to sync. A user can replace the Gateway CRD, so that informer may never sync. Missing
     // Gateways are safe, because they only make the rules stricter.
     this.synced = Promise.all([this.pods.synced, this.#namespaces.synced, this.#nodes.synced]);
   }
 
   get frontends(): Frontend[] {
-    return [...this.#nodes.list().flatMap(nodeFrontends), ...this.#gateways.list().flatMap(gatewayFrontends)];
+    const isServed = ({ spec }: Observed<Gateway>) =>
+      this.#gatewayClasses.get(undefined, spec.gatewayClassName)?.spec.controllerName === gatewayController;
+    return [
+      ...this.#nodes.list().flatMap(nodeFrontends),
+      ...this.#gateways.list().filter(isServed).flatMap(gatewayFrontends),
+    ];
   }
 
   get namespaces(): ReadonlyMap<string, Readonly<Record<string, string>>> {

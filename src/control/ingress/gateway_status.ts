@@ -3,7 +3,6 @@ import type { PolicyReport } from "../../ingress/gateway/backend_tls.ts";
 import {
   falseCondition,
   type GatewayCondition,
-  gatewayController,
   trueCondition,
   withRemark,
 } from "../../ingress/gateway/gateway_objects.ts";
@@ -16,7 +15,7 @@ import {
 } from "../../ingress/gateway/reports.ts";
 import type { BackendTLSPolicy } from "../../kinds/gateway/backend_tls_policy.ts";
 import type { Gateway, GatewayListenerStatus } from "../../kinds/gateway/gateway.ts";
-import type { GatewayClass } from "../../kinds/gateway/gateway_class.ts";
+import { type GatewayClass, gatewayController } from "../../kinds/gateway/gateway_class.ts";
 import { type Condition, gatewayGroup } from "../../kinds/gateway/gateway_kind.ts";
 import type { ListenerSet } from "../../kinds/gateway/listener_set.ts";
 import type { ParentRef, Route } from "../../kinds/gateway/route.ts";

@@ -1,4 +1,5 @@
 import type { AllowedNamespaces, Gateway } from "../../kinds/gateway/gateway.ts";
+import { gatewayController } from "../../kinds/gateway/gateway_class.ts";
 import { gatewayGroup } from "../../kinds/gateway/gateway_kind.ts";
 import type { GRPCRoute } from "../../kinds/gateway/grpc_route.ts";
 import type { HTTPRoute } from "../../kinds/gateway/http_route.ts";
@@ -14,7 +15,6 @@ import {
   falseCondition,
   type GatewayCondition,
   type GatewayObjects,
-  gatewayController,
   olderFirst,
   trueCondition,
 } from "./gateway_objects.ts";

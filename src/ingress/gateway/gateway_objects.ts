@@ -2,7 +2,7 @@ import type { ConfigMap } from "../../kinds/core/config_map.ts";
 import type { Secret } from "../../kinds/core/secret.ts";
 import type { BackendTLSPolicy } from "../../kinds/gateway/backend_tls_policy.ts";
 import type { Gateway } from "../../kinds/gateway/gateway.ts";
-import type { GatewayClass } from "../../kinds/gateway/gateway_class.ts";
+import { type GatewayClass, gatewayController } from "../../kinds/gateway/gateway_class.ts";
 import type { GRPCRoute } from "../../kinds/gateway/grpc_route.ts";
 import type { HTTPRoute } from "../../kinds/gateway/http_route.ts";
 import type { ListenerSet } from "../../kinds/gateway/listener_set.ts";
@@ -12,8 +12,6 @@ import type { Observed } from "../../kinds/kind.ts";
 import type { SecretUse } from "../secret_uses.ts";
 import type { ServiceObjects } from "../service_backends.ts";
 
-/** The controllerName of the GatewayClasses that Wherry serves. */
-export const gatewayController = "wherry.io/gateway-controller";
 export const ownGatewayClass: GatewayClass = {
   metadata: { name: "wherry" },
   spec: { controllerName: gatewayController, description: "Served by Wherry itself, on every node" },
