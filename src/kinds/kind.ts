@@ -74,6 +74,8 @@ export interface ValidationContext<T> {
   readonly subresource?: string | undefined;
   /** Milliseconds since the epoch. */
   readonly nowMs: number;
+  /** Receives the failures that do not reject an update, because the invalid value is unchanged. */
+  readonly warnings?: string[];
 }
 
 /** The result of checking untyped JSON against a schema (machinery/check.ts). */

@@ -125,11 +125,12 @@ function kindOf(
       return { object: object as KubeObject, problems };
     },
     defaults: (object) => void setDefaults(schema, object),
-    validate: (object, { old }) => [
-      ...validateObject(getValidator(), object, old),
+    validate: (object, { old, warnings }) => [
+      ...validateObject(getValidator(), object, old, warnings),
       ...(subresources?.scale ? validateScale(subresources.scale, object) : []),
     ],
-    validateStatus: (object, { old }) => validateStatusPart(getValidator(), { ...object }, { ...old }),
+    validateStatus: (object, { old, warnings }) =>
+      validateStatusPart(getValidator(), { ...object }, { ...old }, warnings),
   };
 }
 

@@ -26,9 +26,14 @@ export interface ObjectValidator {
 }
 
 /** Validates a defaulted custom resource, except for its top-level metadata. `old` is absent on create. */
-export function validateObject(validator: ObjectValidator, object: unknown, old?: unknown): FieldError[] {
+export function validateObject(
+  validator: ObjectValidator,
+  object: unknown,
+  old?: unknown,
+  warnings: string[] = [],
+): FieldError[] {
   const { schema, compiler } = validator;
-  return withRuleErrors(validator, object, old, [
+  return withRuleErrors(validator, object, old, warnings, [
     ...validateValue(schema, object, { old, compiler }),
     ...validateEmbedded(schema, object, ""),
     ...duplicateEntryErrors(schema, object, old),
@@ -36,21 +41,36 @@ export function validateObject(validator: ObjectValidator, object: unknown, old?
 }
 
 /** Validates a write to /status. The schema is applied only to `status`. */
-export function validateStatusPart(validator: ObjectValidator, object: JsonObject, old: JsonObject): FieldError[] {
+export function validateStatusPart(
+  validator: ObjectValidator,
+  object: JsonObject,
+  old: JsonObject,
+  warnings: string[] = [],
+): FieldError[] {
   const schema = getOwn(validator.schema.properties, "status");
-  if (schema === undefined || object.status === undefined) return withRuleErrors(validator, object, old, []);
+  if (schema === undefined || object.status === undefined) return withRuleErrors(validator, object, old, warnings, []);
   const errors = validateValue(schema, object.status, { old: old.status, compiler: validator.compiler });
-  return withRuleErrors(validator, object, old, [
+  return withRuleErrors(validator, object, old, warnings, [
     ...errors.map((error) => ({ ...error, field: error.field === "<nil>" ? "status" : `status.${error.field}` })),
     ...validateEmbedded(schema, object.status, "status"),
     ...duplicateEntryErrors(schema, object.status, old.status, "status"),
   ]);
 }
 
-function withRuleErrors({ rules }: ObjectValidator, object: unknown, old: unknown, errors: FieldError[]): FieldError[] {
+/** Adds the failures of CEL rules to `errors`. A failure in an unchanged value is appended to `warnings` instead. */
+function withRuleErrors(
+  { rules }: ObjectValidator,
+  object: unknown,
+  old: unknown,
+  warnings: string[],
+  errors: FieldError[],
+): FieldError[] {
   if (rules === undefined) return errors;
-  if (!errors.some(({ reason }) => blockingReasons.includes(reason)))
-    return [...errors, ...rules.validate(object, old).errors];
+  if (!errors.some(({ reason }) => blockingReasons.includes(reason))) {
+    const result = rules.validate(object, old);
+    warnings.push(...result.warnings);
+    return [...errors, ...result.errors];
+  }
   const uncheckedMessage =
     "some validation rules were not checked because the object was invalid; correct the existing errors to complete validation";
   return [...errors, invalidValue("<nil>", "null", uncheckedMessage)];

@@ -60,6 +60,21 @@ describe("a custom resource", () => {
     expect(object).toMatchObject({ kind: "BoatList", apiVersion: "example.com/v1", items: [] });
   });
 
+  test.each([{}, { subresource: "status" }])(
+    "gets a warning if an unchanged value breaks a new rule (%j)",
+    async (target) => {
+      const cluster = await clusterWithBoats();
+      const boat = await cluster.create("boats", { metadata: { name: "ark" }, spec: { oars: 5 } });
+      const path = "/spec/versions/0/schema/openAPIV3Schema/properties/spec/properties/oars/x-kubernetes-validations";
+      const addRule = [{ op: "add", path, value: [{ rule: "self < 3" }] }];
+      await cluster.patch("customresourcedefinitions", "boats.example.com", "application/json-patch+json", addRule);
+      await cluster.core.refreshKinds();
+      const changed = { ...boat, spec: { oars: 5, name: "Ark" }, status: { afloat: true } };
+      const { warnings } = await cluster.send("update", "boats", { name: "ark", ...target }, changed);
+      expect(warnings).toEqual(['spec.oars: Invalid value: "integer": failed rule: self < 3']);
+    },
+  );
+
   test("is pruned and defaulted, and an absent spec stays absent", async () => {
     const cluster = await clusterWithBoats();
     const body = { metadata: { name: "ark" }, spec: { name: "Ark", sail: 1 }, status: { afloat: true } };

@@ -70,6 +70,7 @@ function bindToNode(
   };
   if (bindingMetadata?.annotations)
     draft.metadata.annotations = { ...draft.metadata.annotations, ...bindingMetadata.annotations };
+  if (bindingMetadata?.labels) draft.metadata.labels = { ...draft.metadata.labels, ...bindingMetadata.labels };
   // The resourceVersion is a precondition only if the Binding specifies it.
   draft.metadata.resourceVersion = bindingMetadata?.resourceVersion;
   return draft;

@@ -213,6 +213,20 @@ describe("pods", () => {
     ]);
   });
 
+  test("get the labels of their Binding, which must be valid", async () => {
+    const cluster = await TestCluster.started();
+    await cluster.create("pods", { ...pod, metadata: { name: "web", labels: { app: "web", zone: "a" } } });
+    const bindIn = (zone: string) =>
+      cluster.create(
+        "pods",
+        { ...bind("n1"), metadata: { name: "web", labels: { zone } } },
+        { name: "web", subresource: "binding" },
+      );
+    expect((await rejectionOf(bindIn("not valid"))).code).toBe(422);
+    await bindIn("b");
+    expect(valueAt(await cluster.get("pods", "web"), "metadata.labels")).toEqual({ app: "web", zone: "b" });
+  });
+
   test("on a node stay Terminating until they are deleted with a grace period of 0", async () => {
     const cluster = await TestCluster.started();
     await cluster.create("pods", pod);

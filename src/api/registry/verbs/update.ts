@@ -217,7 +217,12 @@ async function prepare(
   if (request.part === "main") kind.prepareForUpdate?.(desired, old, registry.clock.now());
   else kind.prepareForStatusUpdate?.(desired, old, registry.clock.now());
   updateGeneration(kind, desired, old);
-  const context = { old, subresource: request.subresource, nowMs: registry.clock.now() };
+  const context = {
+    old,
+    subresource: request.subresource,
+    nowMs: registry.clock.now(),
+    warnings: isFirstAttempt ? request.warnings : [],
+  };
   const errorsOf = (object: ApiObject) =>
     fieldErrors(() => [
       ...validateMetadataUpdate(object.metadata, old.metadata),
