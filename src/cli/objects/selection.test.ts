@@ -87,6 +87,22 @@ test.each(["label tier=a", "set image main=nginx:2", "rollout restart"])(
   },
 );
 
+test("get -f matches -l against the labels in the cluster", async () => {
+  const { out } = await wherry(["get", "-f", "-", "-l", "tier=a", "-o", "name"], {
+    input,
+    respond: ({ path }) =>
+      path.includes("/db")
+        ? { ...deployment("db"), metadata: { name: "db", labels: { tier: "a" } } }
+        : deployment("web"),
+  });
+  expect(out).toBe("deployment.apps/db\n");
+});
+
+test("get -f -l reports a missing object only if its labels in the file match", async () => {
+  const codeOf = async (selector: string) => (await wherry(["get", "-f", "-", "-l", selector], { input })).code;
+  expect([await codeOf("app=web"), await codeOf("app=cache")]).toEqual([1, 0]);
+});
+
 test("scale --current-replicas writes only the version that it checked", async () => {
   const { requests } = await wherry(["scale", "deploy/web", "--current-replicas=1", "--replicas=2"], {
     respond: () => ({ ...deployment("web"), metadata: { name: "web", resourceVersion: "7" }, spec: { replicas: 1 } }),
@@ -97,6 +113,9 @@ test("scale --current-replicas writes only the version that it checked", async (
 test.each([
   ["delete deploy web --wait=false --volumes", "--volumes has no effect"],
   ["replace -f - --cascade=orphan", "--cascade has no effect"],
+  ["set env deploy/web A=1 --resolve", "no effect without --list"],
+  ["set env deploy/web A=1 --list", "no variable is changed"],
+  ["get -f - -o name --field-selector=metadata.name=web", "--field-selector has no effect"],
   ["set env deploy/web A=1 --keys=a", "no effect without --from"],
 ])("%s warns about the unused flag", async (command, warning) => {
   const { code, err } = await wherry(command.split(" "), { input, respond });

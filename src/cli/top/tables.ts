@@ -40,6 +40,7 @@ export async function showNodes(cli: Cli, options: TopNodesOptions): Promise<voi
   const { name, headers, sortBy, since, selector: labelSelector } = options;
   const { api } = await cli.session();
   if (since !== undefined) {
+    if (options.showCapacity === true) await cli.warn("warning: --show-capacity has no effect with --since");
     const selectedNames = new Set(
       (await readList(api, nodeKind, undefined, { labelSelector })).map(({ metadata }) => metadata.name),
     );
@@ -79,6 +80,8 @@ export async function showPods(cli: Cli, options: TopPodsOptions): Promise<void>
   const emptyMessage = isAllNamespaces ? "No resources found" : `No resources found in ${namespace} namespace.`;
   const titles = [...(isAllNamespaces ? ["NAMESPACE"] : []), ...(options.containers === true ? ["POD"] : []), "NAME"];
   if (options.since !== undefined) {
+    if (options.sum === true)
+      await cli.warn("warning: --sum has no effect with --since, because pods run and peak at different times");
     const rows = await pastPodRows(cli, options, options.since, isAllNamespaces ? undefined : namespace);
     return rows.length === 0
       ? cli.warn(emptyMessage)

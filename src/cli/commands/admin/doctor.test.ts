@@ -341,6 +341,17 @@ test("doctor --before-install --fix applies the fixes, and then checks the host 
   expect((await fix({ missingPrograms: ["nft"] })).code).toBe(1);
 });
 
+test("doctor --before-install supports -o json and --bundle", async () => {
+  for (const missingPrograms of [[], ["nft"]]) {
+    const hostInspector = { inspect: async () => ({ ...healthyHost, missingPrograms }), run: async () => 0 };
+    const args = ["doctor", "--before-install", "-o", "json", "--bundle", "report.txt"];
+    const { code, out, saved, requests } = await wherry(args, withFault({}, { hostInspector }));
+    expect([code, requests]).toEqual([missingPrograms.length, []]);
+    expect(JSON.parse(out)).toMatchObject(missingPrograms.map(() => ({ severity: "high" })));
+    expect(saved["/home/me/report.txt"]).toContain("hostName: a");
+  }
+});
+
 test("doctor --before-install --fix lowers Docker's GOGC without restarting running containers", async () => {
   const commandsRunByFix = async (runningContainers: number, dockerSetsGogc: boolean | undefined) => {
     const executedCommands: string[] = [];

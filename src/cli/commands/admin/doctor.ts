@@ -49,7 +49,8 @@ export function define(cli: Cli) {
     .action(async ({ fix, yes, bundle, output, beforeInstall, ...flags }) => {
       if (yes === true && fix !== true) throw new UsageError("--yes requires --fix");
       const dataDir = await dataDirectory(cli, flags.dataDir);
-      if (beforeInstall === true) return checkBeforeInstall(cli, dataDir, flags.dockerHost, { fix, yes });
+      if (beforeInstall === true)
+        return checkBeforeInstall(cli, dataDir, flags.dockerHost, { fix, yes, bundle, output });
       const hostInfo = await inspectLocalHost(cli, dataDir, flags.dockerHost);
       const cluster = await readClusterInfo(cli).catch((error: unknown) => formatError(error));
       const canList = typeof cluster !== "string" && cluster.servers?.hasQuorum !== false;
@@ -92,6 +93,13 @@ export function define(cli: Cli) {
     });
 }
 
+interface BeforeInstallFlags {
+  readonly fix: true | undefined;
+  readonly yes: true | undefined;
+  readonly bundle: string | undefined;
+  readonly output: "json" | undefined;
+}
+
 /**
  * Checks whether Wherry can be installed on this host. Exits with status 1 only if a problem would prevent Wherry from
  * running.
@@ -100,10 +108,9 @@ async function checkBeforeInstall(
   cli: Cli,
   dataDir: string,
   dockerHost: string | undefined,
-  { fix, yes }: { readonly fix: true | undefined; readonly yes: true | undefined },
+  { fix, yes, bundle, output }: BeforeInstallFlags,
 ): Promise<void> {
-  const check = async () => {
-    const hostInfo = await inspect(cli, dataDir, dockerHost);
+  const check = async (hostInfo: HostDiagnostics) => {
     const isInstalled = await cli.env.disk.exists(dataDir);
     return sortBySeverity([
       ...hostFindings(hostInfo),
@@ -111,13 +118,21 @@ async function checkBeforeInstall(
       ...(isInstalled ? [] : beforeInstallFindings(hostInfo)),
     ]);
   };
-  let findings = await check();
-  for (const finding of findings) await cli.print(`\n${findingText(finding, textWidth(cli.env.terminal))}`);
+  const hostInfo = await inspect(cli, dataDir, dockerHost);
+  let findings = await check(hostInfo);
+  if (output === "json") await cli.print(JSON.stringify(findings.map(withLegacyFieldNames), null, 4));
+  else for (const finding of findings) await cli.print(`\n${findingText(finding, textWidth(cli.env.terminal))}`);
+  if (bundle !== undefined)
+    await writeBundle(cli, absolutePath(cli.env.workingDirectory, bundle), {
+      findings,
+      hostInfo,
+      cluster: "not checked",
+    });
   // Check the host again, because a fix command can succeed without solving the problem.
   if (fix === true && (await applyFixes(cli, findings, yes === true)).length < findings.length)
-    findings = await check();
+    findings = await check(await inspect(cli, dataDir, dockerHost));
   if (findings.some(({ severity }) => severity === "high")) throw new ExitError(1);
-  await cli.print(`${findings.length === 0 ? "" : "\n"}Wherry can run on this host.`);
+  if (output !== "json") await cli.print(`${findings.length === 0 ? "" : "\n"}Wherry can run on this host.`);
 }
 
 /**

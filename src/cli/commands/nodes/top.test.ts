@@ -82,6 +82,14 @@ describe("top", () => {
     expect((await wherry(["top", "pods", "--since", "25h"])).err).toContain("between 1m and 24h");
   });
 
+  test.each([
+    ["pod", "--sum"],
+    ["node", "--show-capacity"],
+  ])("%s --since warns about %s", async (type, flag) => {
+    const { code, err } = await wherry(["top", type, "--since", "1h", flag], { respond });
+    expect([code, err]).toEqual([0, expect.stringContaining(`${flag} has no effect with --since`)]);
+  });
+
   test("fails if the Metrics API is not available", async () => {
     expect(await wherry(["top", "pods"])).toMatchObject({ code: 1, err: "error: Metrics API not available\n" });
   });

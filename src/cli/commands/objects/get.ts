@@ -1,4 +1,5 @@
 import { Command, Option } from "@commander-js/extra-typings";
+import type { Manifest } from "../../../additions/deploy/manifest.ts";
 import { type ApiRequest, query, resourcePath } from "../../../client/rest/api_connection.ts";
 import { type AnyObject, anyObject, readAnyList, shortName } from "../../../client/rest/object.ts";
 import { watchEvents } from "../../../client/rest/watch.ts";
@@ -75,6 +76,7 @@ export function define(cli: Cli) {
       const hasList = requests.some(({ name }) => name === undefined);
       if (hasList && flags.subresource !== undefined)
         throw new UsageError("subresource cannot be used when bulk resources are specified: name an object");
+      if (!hasList && flags.fieldSelector) await cli.warn("warning: --field-selector has no effect with names or -f");
       const session = await cli.session();
       const tableOptions: TableOptions = {
         wide: format.type === "table" && format.wide,
@@ -107,6 +109,24 @@ interface TargetFlags {
   readonly recursive?: true | undefined;
   readonly allNamespaces?: true | undefined;
   readonly selector?: string | undefined;
+  readonly watch?: true | undefined;
+  readonly watchOnly?: true | undefined;
+}
+
+/**
+ * Replaces each manifest's object with the one in the cluster. An object that cannot be read stays as it is in the
+ * file, so that the error is reported later only if the object is selected.
+ */
+async function withLiveObjects({ api }: Session, manifests: readonly Manifest[]): Promise<Manifest[]> {
+  const result: Manifest[] = [];
+  for (const manifest of manifests)
+    try {
+      const path = resourcePath(manifest.kind, manifest.namespace, manifest.name);
+      result.push({ ...manifest, object: anyObject(await api.json({ method: "GET", path })) });
+    } catch {
+      result.push(manifest);
+    }
+  return result;
 }
 
 async function parseRequests(cli: Cli, args: readonly string[], flags: TargetFlags): Promise<GetRequest[]> {
@@ -117,7 +137,10 @@ async function parseRequests(cli: Cli, args: readonly string[], flags: TargetFla
       );
     const { namespace } = await cli.session();
     const manifests = await readManifests(cli, flags.filename, { recursive: flags.recursive === true, namespace });
-    return filterManifests(manifests, flags.selector ?? "");
+    if (!flags.selector) return [...manifests];
+    // A watch needs one object, even if its labels in the cluster do not match yet. The server filters its events.
+    if (flags.watch === true || flags.watchOnly === true) return filterManifests(manifests, flags.selector);
+    return filterManifests(await withLiveObjects(await cli.session(), manifests), flags.selector);
   }
   const allNamespaces = flags.allNamespaces === true;
   const requests: GetRequest[] = [];

@@ -44,6 +44,9 @@ export function define(cli: Cli) {
         throw new UsageError("at least one environment variable must be provided: NAME=VALUE, NAME- or --from");
       if (from === undefined && (flags.keys !== undefined || flags.prefix !== ""))
         await cli.warn("Warning: --keys and --prefix have no effect without --from");
+      if (resolve === true && list !== true) await cli.warn("Warning: --resolve has no effect without --list");
+      if (list === true && (from !== undefined || set.length + remove.size > 0))
+        await cli.warn("Warning: with --list, no variable is changed");
       const newVariables = [...(from === undefined ? [] : await variablesFrom(cli, { ...flags, from })), ...set];
       await patchEach(cli, targets, "set env", flags, "kubectl-set", async (object, kind) => {
         const { name = "" } = object.metadata ?? {};
