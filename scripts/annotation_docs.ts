@@ -43,7 +43,7 @@ Wherry serves [Ingresses](../guides/ingress.md) that were written for other cont
 
 | Class | What Wherry does |
 |---|---|
-| Implemented | Applies it. A value that it cannot honour raises an event, and closes the route if it restricts access. |
+| Implemented | Applies it. A value that it cannot honour raises an event, and closes the route if it restricts access. As in ingress-nginx, \`proxy-ssl-verify\` without \`proxy-ssl-secret\` leaves the route open. |
 | Harmless | Serves the Ingress without it, and names it in an \`AnnotationIgnored\` event. |
 | Restricts access | Closes the route: requests get 503, and a \`NotServed\` event names the annotation. |
 
