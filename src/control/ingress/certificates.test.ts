@@ -8,7 +8,7 @@ import { startTestCa } from "./acme/ca.test_support.ts";
 import { certificateId } from "./acme/renewal_info.ts";
 import { CertificateCluster, certificateFor, nodeAddress, pki } from "./certificates.test_support.ts";
 import { issueInternally } from "./internal_ca.ts";
-import { secretText } from "./secret_data.ts";
+import { mergeIntoSecret, secretText } from "./secret_data.ts";
 
 setDefaultTimeout(60_000);
 
@@ -222,4 +222,25 @@ test.concurrent("publishes the new internal CA after its Secret is re-created", 
   await client.delete(secretKind, { namespace: "kube-system", name: "wherry-internal-authority" });
   const { certificatePem } = await issueInternally(client, pki, [host]);
   expect(certificatePem).toEndWith((await client.get(configMapKind, internalCaConfigMap)).data?.["ca.crt"] ?? "no CA");
+});
+
+test.concurrent("keeps a published bundle that contains the internal CA", async () => {
+  using cluster = new CertificateCluster();
+  const { client } = cluster;
+  await issueInternally(client, pki, [host]);
+  const published = await client.get(configMapKind, internalCaConfigMap);
+  const data = { "ca.crt": (await pki.createCa("Earlier", 1)).certificatePem + published.data?.["ca.crt"] };
+  await client.patch(configMapKind, internalCaConfigMap, "application/merge-patch+json", { data });
+  await issueInternally(client, pki, [host]);
+  expect((await client.get(configMapKind, internalCaConfigMap)).data).toEqual(data);
+});
+
+test.concurrent("does not publish an internal CA that cannot issue certificates", async () => {
+  using cluster = new CertificateCluster();
+  const { client } = cluster;
+  await issueInternally(client, pki, [host]);
+  const { data } = await client.get(configMapKind, internalCaConfigMap);
+  await mergeIntoSecret(client, { namespace: "kube-system", name: "wherry-internal-authority" }, { "tls.crt": "typo" });
+  await expect(issueInternally(client, pki, [host])).rejects.toThrow();
+  expect((await client.get(configMapKind, internalCaConfigMap)).data).toEqual(data);
 });

@@ -23,6 +23,7 @@ export async function issueInternally(
     validDays: certificateDays,
   } as const;
   const { certificatePem, privateKeyPem } = await pki.issue(ca, request);
+  await publishCa(client, ca.certificatePem);
   return { certificatePem: certificatePem + ca.certificatePem, privateKeyPem };
 }
 
@@ -35,11 +36,17 @@ async function ensureCa(client: Client, pki: Pick<Pki, "createCa">): Promise<Key
     const texts = { "tls.crt": pair.certificatePem, "tls.key": pair.privateKeyPem };
     await mergeIntoSecret(client, caSecret, texts, { type: "kubernetes.io/tls" });
   }
-  const data = { "ca.crt": pair.certificatePem };
+  return pair;
+}
+
+async function publishCa(client: Client, certificatePem: string): Promise<void> {
+  const data = { "ca.crt": certificatePem };
   await client.create(configMapKind, { metadata: { ...internalCaConfigMap }, data }).catch(async (error: unknown) => {
     if (!isAlreadyExists(error)) throw error;
+    const published = await client.get(configMapKind, internalCaConfigMap);
+    // Keep other CAs that a user has added, for example during a rotation.
+    if (published.data?.["ca.crt"]?.includes(certificatePem.trim())) return;
     // The ConfigMap has an earlier CA if the Secret was deleted or replaced.
     await client.patch(configMapKind, internalCaConfigMap, "application/merge-patch+json", { data });
   });
-  return pair;
 }
