@@ -237,6 +237,24 @@ test.each([1, 2])("a node that missed the restore keeps the trashed data of a cl
   }),
 );
 
+test("a node that was partitioned during the restore keeps the trashed data of a claim", () =>
+  simulate(1, async (sim) => {
+    const { server, agent, wherry, write, restoreStore } = await startAndBackUp(sim, app("db"));
+    await write(agent, "newer");
+    await wherry("delete statefulset/db pvc/db");
+    await sim.clock.advance(180_000);
+    server.sharedNetwork.network.partition([agent.name], [server.name]);
+    await restoreStore();
+    await wherry("delete node a1");
+    await sim.clock.advance(180_000);
+    server.sharedNetwork.network.heal();
+    await sim.clock.advance(180_000);
+    expect(await wherry("undelete --list -o json")).toContain('"keptBecause"');
+    await wherry("undelete pvc db --replace");
+    await sim.clock.advance(60_000);
+    expect(containerData(agent)).toEqual(["db newer"]);
+  }));
+
 test("the server gets the workloads of a deleted node that had no data", () =>
   simulate(1, async (sim) => {
     const stateless = app("web", { ...onAgent, volumes: [{ name: "data", emptyDir: {} }] }).slice(1);

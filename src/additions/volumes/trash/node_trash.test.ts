@@ -78,6 +78,16 @@ test("data does not expire while its claim cannot be read, or once the claim is 
     expect(await names(trash)).toEqual(["a"]);
   }));
 
+test("an interrupted purge is finished even if the claim is restored", () =>
+  simulate(1, async (sim) => {
+    const { clock, files, directories, start, put } = await setUp(sim);
+    const trash = start(async () => true);
+    const { path = "" } = (await put(trash, "a")) ?? {};
+    await directories.move(path, `${path}.purging`);
+    await clock.advance(hourMs);
+    expect(await files.list(`${base}/.trash`)).toEqual([]);
+  }));
+
 test("disk pressure does not purge data once the claim is restored", () =>
   simulate(1, async (sim) => {
     const { clock, diskStats, start, put, names } = await setUp(sim);

@@ -81,8 +81,6 @@ export class NodeTrash implements Trash {
   /** The lock keys are entry IDs, and "index" for the index file. */
   readonly #mutex = new KeyedMutex();
   readonly #expiry: Expiry;
-  /** The IDs of the entries whose claim this process has found to be still deleted. */
-  readonly #checkedIds = new Set<string>();
   /** Aborted by `put` to wake the `run` loop, which sleeps much longer while the trash is empty. */
   #wakeUp = new AbortController();
 
@@ -269,10 +267,7 @@ export class NodeTrash implements Trash {
       .catch((error: unknown) => log.debug("cannot read a deleted volume's claim", { error: describeError(error) }))
       .finally(cancel);
     if (isRestored === undefined) return "unknown";
-    if (!isRestored) {
-      this.#checkedIds.add(entry.id);
-      return "unchanged";
-    }
+    if (!isRestored) return "unchanged";
     log.warn(`the trash has later data of a restored claim; see "wherry undelete --list"`, { path: entry.path });
     await this.#logFailure(() => this.markRestored(dataKeyOf(entry)));
     return "restored";
@@ -346,12 +341,13 @@ export class NodeTrash implements Trash {
         for (const entry of records) {
           if (signal.aborted) return;
           const isExpired = this.#expiry.isExpired(entry.id, entry.trashedAtMs);
-          if (isApiAvailable && (isExpired || !this.#checkedIds.has(entry.id))) {
+          const hasData = await this.#exists(entry.path);
+          if (isApiAvailable && hasData) {
             const result = await this.#markIfRestored(entry);
             if (result === "restored") continue;
             isApiAvailable = result !== "unknown";
           }
-          if (!(await this.#exists(entry.path))) await this.#logFailure(() => this.#purge(entry, "leftover"));
+          if (!hasData) await this.#logFailure(() => this.#purge(entry, "leftover"));
           else if (isExpired && isApiAvailable && whyKeepEntry(entry, await this.#stateOf(entry)) === undefined)
             await this.#logFailure(() => this.#purge(entry, "expired"));
           else isLowOnSpace ||= await this.#isLowOnSpace(entry, thresholds);
@@ -386,7 +382,6 @@ export class NodeTrash implements Trash {
       }
       await storage.remove(purgingPathOf(entry));
       await disk.remove(recordPathOf(entry));
-      this.#checkedIds.delete(entry.id);
       return hasData;
     });
   }
