@@ -1,6 +1,6 @@
 /**
- * Dispatches the command line. Modules load on demand, so that a node does not load the CLI and the CLI does not load
- * the server.
+ * Dispatches the command line. Modules load on demand, so that `wherry up` does not load the client commands, and
+ * client commands do not load the server.
  */
 import type { Log, LogLevel } from "./env/log.ts";
 import { version } from "./server/version.ts";
@@ -12,6 +12,7 @@ async function run(): Promise<number> {
     case "up":
       return (await import("./server/process/up.ts")).up(args, version);
     case "witness":
+      // A witness is a cluster member that votes but stores no cluster data.
       return (await import("./server/process/witness.ts")).witness(args, version);
     case "data-plane":
       return runDataPlaneCommand(args);
@@ -32,8 +33,8 @@ async function run(): Promise<number> {
 }
 
 /**
- * Runs the hidden `data-plane` command, the process that proxies Service and Ingress traffic. `wherry up` starts it,
- * and it keeps running after `wherry up` exits.
+ * Runs the hidden `data-plane` command, which proxies Service and Ingress traffic. `wherry up` starts it as a separate
+ * process, which keeps running after `wherry up` exits.
  */
 async function runDataPlaneCommand([flag, directory]: readonly string[]): Promise<number> {
   if (flag !== "--directory" || directory === undefined) {
@@ -60,8 +61,8 @@ async function runDataPlaneCommand([flag, directory]: readonly string[]): Promis
 }
 
 /**
- * Runs the hidden `inner-door` command. This helper runs in a pod's network namespace, so that port forwarding can
- * reach the pod's loopback address.
+ * Runs the network namespace helper, whose hidden command name is `inner-door`. The helper runs in a pod's network
+ * namespace, so that port forwarding can reach the pod's loopback address.
  */
 async function runNetnsHelperCommand([path]: readonly string[]): Promise<number> {
   if (path === undefined) {

@@ -42,11 +42,14 @@ export interface Decision {
  */
 export interface Authorizer {
   decide(attributes: Attributes): Decision;
-  /** The rules that `identity` has in `namespace`. Permissions that rules cannot express are omitted. */
+  /**
+   * Returns the permissions of `identity` in `namespace` as RBAC rules. A permission is omitted if it cannot be written
+   * as a rule.
+   */
   rulesOf(identity: Identity, namespace: string): EffectiveRules;
   /**
-   * Resolves when the roles are loaded, and is undefined afterwards. Until then, the authorizer may deny requests that
-   * it should allow.
+   * A promise that resolves once the roles are loaded. The property then becomes undefined. While the roles are
+   * loading, the authorizer may wrongly deny requests.
    */
   readonly loading?: Promise<void> | undefined;
 }
@@ -70,7 +73,7 @@ const noRules: EffectiveRules = { rules: [], problems: [] };
 /** Allows everything for system:masters regardless of roles, so that the cluster administrator cannot be locked out. */
 export const mastersAuthorizer: Authorizer = {
   decide: ({ identity }) => (isMaster(identity) ? allowed : denied),
-  // The group is also bound to cluster-admin, so RBAC reports its rules.
+  // No rules are needed here: system:masters is also bound to cluster-admin, so the RBAC authorizer reports them.
   rulesOf: () => noRules,
 };
 

@@ -28,8 +28,8 @@ export interface ClusterService {
   /** Rotates the key for encryption at rest. Resolves to the number of rewritten values. */
   rotateEncryptionKey(): Promise<number>;
   /**
-   * Streams a backup of the cluster, including its secrets, in the format of backup/archive.ts. `hasVolumeData` is
-   * recorded in the archive, and says whether the caller will store volume data next to it.
+   * Streams a backup of the cluster, including its secrets, in the format of backup/archive.ts. Set `hasVolumeData` if
+   * you will store volume data next to the archive. The flag is recorded in the archive.
    */
   backup(hasVolumeData?: boolean): AsyncIterable<Uint8Array>;
   /** Installs the encryption keys that another server sends during a key rotation. */
@@ -45,8 +45,8 @@ export interface AgentStatus {
   /** When the agent joined, in RFC 3339. */
   readonly joinedAt: string;
   /**
-   * The most recent host that was rejected for presenting the same key as this agent, such as a cloned VM. `refusedAt`
-   * is RFC 3339.
+   * Set if another host, such as a cloned VM, tried to connect with this agent's key and was rejected. It describes the
+   * latest attempt. `refusedAt` is in RFC 3339 format.
    */
   readonly clone?: { readonly address: string; readonly refusedAt: string };
 }
@@ -63,7 +63,7 @@ export const ClusterSettings = z.object({
   serviceCidr: z.string(),
   serviceNodePortRange: z.string(),
   clusterDomain: z.string(),
-  /** Absent if the server's version has no DNS server. */
+  /** Absent if the server runs an older Wherry release that has no built-in DNS. */
   clusterDns: z.string().optional(),
   apiAddress: z.string().optional(),
 });
@@ -102,7 +102,9 @@ export type JoinTokenRequest = z.infer<typeof JoinTokenRequest>;
 export const GrantedToken = z.object({ token: z.string(), expiresAt: z.string() });
 export type GrantedToken = z.infer<typeof GrantedToken>;
 
-/** The new member's ID and the cluster's current members. */
+/**
+ * The basic response to a join: the new member's ID and the cluster's current members. A witness receives only this.
+ */
 export const MemberGrant = z.object({ clusterId: IdText, memberId: IdText, members: z.array(MemberText) });
 export type MemberGrant = z.infer<typeof MemberGrant>;
 
@@ -130,17 +132,18 @@ export const ClusterMembers = z.object({
       connected: z.boolean(),
       address: z.string().optional(),
       roundTripMs: z.number().optional(),
-      /** For a disconnected member, when the connection was lost (RFC 3339). */
+      /** When the connection was lost (RFC 3339). Set only for a disconnected member. */
       missingSince: z.string().optional(),
       /**
-       * True if the responding server has never reached this member. `missingSince` is then that server's start time.
+       * True if the responding server has not reached this member since starting. `missingSince` is then the responding
+       * server's start time.
        */
       missingSinceStart: z.boolean().optional(),
-      /** If the member's disk is full, the directory that needs free space. */
+      /** The directory that needs free space. Set only if the member's disk is full. */
       fullDisk: z.string().optional(),
       /**
-       * The most recent host that the responding server rejected for presenting the same key as this member, such as a
-       * cloned VM.
+       * Set if another host, such as a cloned VM, tried to connect with this member's key and was rejected. It
+       * describes the latest attempt that the responding server saw.
        */
       clone: z.object({ address: z.string(), refusedAt: z.string() }).optional(),
     }),

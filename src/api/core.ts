@@ -1,14 +1,14 @@
 /**
- * The API without HTTP, called by both the HTTP layer (http/) and in-process clients, and implemented in registry/. All
- * of Kubernetes' object semantics are behind this interface: authorization, decoding against the kind's schema,
- * defaulting, admission, validation, optimistic concurrency, storage and watch.
+ * The transport-independent core of the API server. Both the HTTP layer (http/) and in-process clients call it, and
+ * registry/ implements it. It contains all of Kubernetes' object semantics: authorization, decoding against the kind's
+ * schema, defaulting, admission, validation, optimistic concurrency, storage and watch.
  */
 export interface ApiCore {
   /** Handles a request. Throws only StatusError. */
   call(request: CoreRequest): Promise<CoreResponse>;
   /**
-   * Yields events until `signal` aborts or the server ends the watch. Throws StatusError: immediately for an invalid or
-   * forbidden request, and 410 Expired if the history has been compacted.
+   * Yields events until `signal` aborts or the server ends the watch. An invalid or forbidden request throws
+   * StatusError immediately. If the requested history has been compacted, the error is 410 Expired.
    */
   watch(request: CoreWatchRequest, signal: AbortSignal): AsyncIterable<CoreEvent>;
   /**
@@ -38,7 +38,10 @@ export interface CoreRequest extends CoreTarget {
   readonly verb: "get" | "list" | "create" | "update" | "patch" | "delete" | "deletecollection";
   /** Query parameters by their names on the wire: limit, continue, dryRun, fieldManager, fieldValidation ... */
   readonly query: Readonly<Record<string, string>>;
-  /** The body as JSON, also if it was sent as protobuf. Its types are unchecked. The core may mutate it. */
+  /**
+   * The decoded body, in JSON form even if it was sent as protobuf. It has not been validated yet. The core may mutate
+   * it.
+   */
   readonly body?: unknown;
   /**
    * Messages about duplicate keys in the body, for strict field validation. Examples: `duplicate field "spec.x"` for
@@ -65,7 +68,10 @@ export interface CoreRequest extends CoreTarget {
 export interface CoreResponse {
   /** 200, 201 (created) or 202. */
   readonly code: number;
-  /** An object, a list or a Status; shared and frozen, with apiVersion and kind. */
+  /**
+   * An object, a list or a Status, including its apiVersion and kind. The value is frozen, because it is shared with
+   * other callers.
+   */
   readonly object: unknown;
   /** The remaining items of the list in `object`, at the same revision. Can be iterated once. Throws StatusError. */
   readonly remainingPages?: AsyncIterable<readonly unknown[]>;

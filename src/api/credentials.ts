@@ -15,8 +15,8 @@ const dayMs = 86_400_000;
 /** If the system clock is earlier than this time, it is assumed not to be set yet. */
 const earliestPlausibleTimeMs = Date.UTC(2025, 0, 1);
 /**
- * How often a served certificate is checked. The wall clock can jump, for example when it is set after boot, and a
- * certificate with the wrong dates must be replaced soon.
+ * How often the server checks its serving certificates. The interval is short because the wall clock can jump, for
+ * example when it is set after boot, which can make a certificate invalid at once.
  */
 export const certificateCheckMs = 60_000;
 /** A certificate is renewed if it expires within this time. */
@@ -49,16 +49,16 @@ export class CaError extends Error {
 }
 
 /**
- * Loads the CA, and creates it on the first call. A key without a certificate, left by a crash during the first start,
- * is replaced because no client trusts it yet. Any other incomplete or mismatched pair throws CaError.
+ * Loads the CA, and creates it on the first call. A crash during the first start can leave a key without a certificate.
+ * That key is replaced, because no client trusts it yet. Any other incomplete or mismatched pair throws CaError.
  */
 export async function loadCa(pki: Pki, options: CredentialOptions): Promise<KeyPair> {
   const stored = await readPair(pki, options, "ca");
   if (typeof stored === "object") return stored;
   const { disk, dataDir } = options;
   const files = pathsOf(dataDir, "ca");
-  // The server certificate is issued after the CA is written, so if the server certificate exists, clients may already
-  // trust the CA.
+  // Do not create a new CA if clients may already trust the old one. An existing server certificate also indicates
+  // this, because it is issued only after the CA has been written.
   if ((await disk.exists(files.certificate)) || (await disk.exists(pathsOf(dataDir, "apiserver").certificate)))
     throw new CaError(
       `Cannot use the cluster's certificate authority: ${files.certificate} ${stored === "mismatch" ? `does not belong to ${files.key}` : `or ${files.key} is missing`}. ` +
@@ -104,7 +104,8 @@ export async function loadPeerIdentity(pki: Pki, nodeName: string, options: Cred
     return { ...stored, publicKeySha256 };
   }
   const { certificate, key } = pathsOf(options.dataDir, "peer");
-  // The certificate is written last, so if the certificate is missing, no peer has seen the key yet.
+  // Create a new key only if there is no certificate. The certificate is written last, so without it, no peer can have
+  // seen the old key.
   if (await options.disk.exists(certificate))
     throw new CaError(
       `Cannot use this server's peer key: ${certificate} ${stored === "mismatch" ? `does not belong to ${key}` : `exists, but ${key} is missing`}. ` +
@@ -134,8 +135,8 @@ export async function loadServerCertificate(
     ipAddresses: [...new Set(["127.0.0.1", "::1", ...names.nodeIps, names.serviceIp, ...extraIps])],
     usages: ["server"] as const,
   };
-  // Record the configured extra names in a file, to detect when one is removed. An unexpected address in the
-  // certificate does not prove a removal, because it may be a node IP that the host has temporarily lost.
+  // Record the configured extra names in a file, to detect when one is removed. Comparing with the certificate would
+  // not work: a surplus address there could also be a node IP that the host has lost only temporarily.
   const listPath = `${dataDir}/pki/apiserver.names`;
   const recordedNames = (await disk.exists(listPath)) ? new TextDecoder().decode(await disk.readFile(listPath)) : "";
   const isStale = recordedNames !== extra.join("\n");
@@ -162,7 +163,8 @@ export async function loadCertificate(
     return renewed;
   };
   const stored = await readPair(pki, options, file);
-  // "mismatch" means that the last renewal wrote the key but not the certificate.
+  // Renew if the pair is absent or mismatched. A mismatch occurs if the last renewal was interrupted after writing the
+  // key.
   if (typeof stored !== "object" || options.isStale) return renew();
   const [info, issuer, isIssuedByCa] = await Promise.all([
     pki.inspect(stored.certificatePem),

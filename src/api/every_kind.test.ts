@@ -79,7 +79,7 @@ async function runLifecycle(kind: AnyKind): Promise<void> {
   const client = new Client(cluster, kind);
   const verbs = verbsOf(kind);
   if (!verbs.includes("create")) {
-    // The server provides these objects.
+    // A kind without a create verb is read-only. The server supplies its objects, so the example must already exist.
     const { items } = await client.send("list");
     expect(items).toContainEqual(example);
     expect(await client.send("get", { name: String(valueAt(example, "metadata.name")) })).toEqual(example);
@@ -145,7 +145,8 @@ async function runLifecycle(kind: AnyKind): Promise<void> {
     const current = await client.send("get", { name });
     const updated = await client.send("update", { name, subresource: "status", body: { ...current, status } });
     expect(updated).toMatchObject({ status: Object(status) });
-    // Every field of a CSINode's status is behind a feature gate that is off, so that write changes nothing.
+    // Expect no event if the example's status is empty, because the update then changes nothing. This applies to
+    // CSINode, whose status fields are all behind a disabled feature gate.
     if (Object.keys(Object(status)).length > 0)
       expect(await nextEvent()).toEqual({ type: "MODIFIED", object: updated });
     expect(await client.send("get", { name, subresource: "status" })).toEqual(updated);

@@ -14,9 +14,12 @@ export interface OfferedImage {
   /** True if the image was pulled without credentials. */
   readonly isPublic: boolean;
   readonly architecture?: string | undefined;
-  /** The image's content digest, which is the same in every image store. */
+  /**
+   * A digest of the image's layers and config. Unlike `id`, it is the same in Docker's classic and containerd image
+   * stores.
+   */
   readonly content?: string | undefined;
-  /** REPOSITORY@DIGEST of a public image. */
+  /** The image's registry reference, as REPOSITORY@DIGEST. Set only for a public image. */
   readonly digest?: string | undefined;
 }
 

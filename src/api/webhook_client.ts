@@ -15,8 +15,8 @@ export interface WebhookClientOptions {
 }
 
 /**
- * Calls admission and conversion webhooks. It always uses TLS, and verifies the server against the configuration's
- * caBundle, or against the host's CAs if there is none.
+ * Calls admission and conversion webhooks, always over TLS. The server certificate is verified against the webhook's
+ * caBundle. Without a caBundle, the host's CAs are used.
  */
 export class WebhookClient {
   readonly #options: WebhookClientOptions;
@@ -50,7 +50,7 @@ export class WebhookClient {
           redirect: "manual",
           signal: timeout.signal,
           tls: target.tls,
-          // A URL may point outside the cluster, whereas a Service is inside.
+          // A URL may point outside the cluster, whereas a Service is always in the cluster.
           isOutside: config.service === undefined,
         })
         .then(readResponse);
@@ -87,7 +87,10 @@ export class WebhookClient {
 
 interface Target {
   readonly url: string;
-  /** The host for the Host header and error messages. For a Service, `url` has its ClusterIP instead. */
+  /**
+   * The host for the Host header and error messages. For a Service, this is the DNS name, whereas `url` contains the
+   * ClusterIP.
+   */
   readonly host: string;
   readonly path: string;
   readonly tls: ClientTls;

@@ -20,10 +20,7 @@ export class WorkThrottle {
     this.#idleRatio = idleRatio;
   }
 
-  /**
-   * Resolves when the caller may run its task. The caller's task is the synchronous work from then until its next
-   * `await`.
-   */
+  /** Resolves when the caller may run its task. The task lasts until the caller's next `await`. */
   acquire(user: string): Promise<void> {
     return new Promise((begin) => {
       const userQueue = this.#queuesByUser.get(user);

@@ -52,8 +52,8 @@ export interface CheckedExpression {
   readonly type: Type;
   typeOf(expr: Expr): Type;
   /**
-   * The variable or type that each name (such as `a` or `a.b.c`) refers to. Excludes local variables, which
-   * comprehensions and `cel.bind` declare.
+   * Maps each name, such as `a` or `a.b.c`, to the variable or type that it refers to. The local variables of
+   * comprehensions and `cel.bind` are not included.
    */
   readonly references: ReadonlyMap<Expr, { readonly variable: string } | { readonly typeName: string }>;
   /** The matching overloads of each call. There are several if the argument types are known only at run time. */
@@ -205,6 +205,7 @@ class Checker {
     const operand = this.#checkAndResolve(expr.operand);
     const inner = optionalValue(operand);
     const field = this.#field(inner ?? operand, expr);
+    // The mode "test" is the presence test `has(a.b)`.
     if (expr.mode === "test") return bool;
     return expr.mode === "optional" || inner !== undefined ? optionalOf(optionalValue(field) ?? field) : field;
   }
@@ -328,6 +329,7 @@ class Checker {
     return struct.type;
   }
 
+  /** Type-checks a fold, which is the comprehension that a macro such as `all` or `map` expands to. */
   #fold(expr: Fold): Type {
     const range = this.#checkAndResolve(expr.range);
     const [first = "", second] = expr.variables;

@@ -39,6 +39,7 @@ const maxCost = 2 ** 64;
 const capped = (value: number) => Math.min(value, maxCost);
 
 export const costs = {
+  // The cost of reading a variable.
   name: 1,
   select: 1,
   list: 10,
@@ -66,7 +67,10 @@ export const scaled = (range: Range, factor: number): Range => ({
 const sizeAt = (sizes: readonly SizeEstimate[], index: number) => sizes[index] ?? unknownSize;
 const actualSizeAt = (args: readonly Value[], index: number) => costSize(args[index] ?? null);
 
-/** The cost of traversing the argument at `index`. `size` estimates the size of a string or list result. */
+/**
+ * The cost of traversing the argument at `index`. If the call returns a string or a list, `estimateResultSize`
+ * estimates its size.
+ */
 export function traversalCost(
   index = 0,
   factor: number = costs.text,
@@ -91,7 +95,8 @@ export const comparisonCost: CostRule = {
 };
 
 /**
- * The cost of `==`. It is constant for addresses, quantities and versions. Formats and URLs cost as much as strings.
+ * The cost of `==`. It is constant for IP addresses, CIDRs, quantities and semantic versions. Named formats and URLs
+ * are charged by length, like strings.
  */
 export const equalityCost: CostRule = {
   estimate: (sizes) => {
@@ -105,9 +110,7 @@ export const equalityCost: CostRule = {
 };
 const maxFormatLength = 64;
 
-/**
- * The cost of matching the string in argument 0 against the pattern in argument 1. `size` estimates the result's size.
- */
+/** The cost of matching the string in argument 0 against the pattern in argument 1. */
 export function patternMatchCost(size?: (sizes: readonly SizeEstimate[]) => SizeEstimate): CostRule {
   return {
     estimate: (sizes) => {
@@ -141,8 +144,9 @@ export const listTraversalCost: CostRule = {
 };
 
 /**
- * The cost of traversing a value recursively. It stops once the cost exceeds every limit, because nested lists that
- * share their items can be small in memory but have billions of leaves.
+ * The cost of traversing a value recursively. Counting stops above `maxTreeCost`, where every cost limit is already
+ * exceeded. A full count could take too long: nested lists that share their items can be small in memory but have
+ * billions of leaves.
  */
 function treeCost(root: Value): number {
   let cost = 0;

@@ -23,12 +23,15 @@ import { noSuchOverload, type Value } from "./values.ts";
 /** The cost limit of one expression. Reaching it takes about a tenth of a second. */
 const maxCallCost = 1_000_000;
 /**
- * The total cost limit of all rules for one object, or of all validations of a policy for one request. Reaching it
- * takes about a second.
+ * The limit for the combined cost of an object's CRD rules, or of one admission policy's validations. Reaching it takes
+ * about a second.
  */
 export const maxRequestCost = 10_000_000;
 
-/** Functions that only macros generate. They are declared here for type checking, and implemented in planner.ts. */
+/**
+ * Internal functions that appear only in expanded macros. They are declared here for type checking, and implemented in
+ * planner.ts.
+ */
 const foldLibrary = new Library()
   .add("global cel.@mapInsert(map(A, B), A, B) -> map(A, B)", () => noSuchOverload)
   .add("global cel.@mapInsert(map(A, B), map(A, B)) -> map(A, B)", () => noSuchOverload);
@@ -56,7 +59,7 @@ export type Outcome =
   | { readonly error: string; readonly cost: number; readonly isCostExceeded: boolean };
 
 export interface RunOptions {
-  /** The cost limit. Defaults to `maxCallCost`. */
+  /** The cost limit. Defaults to `maxExpressionCost`. */
   readonly costLimit?: number;
   /** A cache of authorization decisions, shared by all expressions of one request. */
   readonly decisions?: AccessDecisionCache;

@@ -114,6 +114,7 @@ const costs: readonly [string, SchemaBuilder, number, number, number][] = [
   ["isQuantity(self)", (max) => ({ ...schemaOfType("int-or-string"), ...sizeLimit("maxLength", max) }), 314_574, 20, 9],
 ];
 
+/** The rules in testdata/estimates.json refer to these properties by name. */
 const allTypesSchema: RuleSchema = {
   type: "object",
   properties: {
@@ -140,6 +141,7 @@ test("the estimate of every library function matches Kubernetes", () => {
   const actual = estimates.map(([rule]) => {
     const program = compileRuleList([{ rule: String(rule) }], type)[0]?.program;
     const cost = typeof program === "object" ? program.estimate(sizesOf(type)).max : -1;
+    // A cost of -1 means that the rule did not compile. The test data records an unbounded cost as 2 ** 64.
     return [rule, cost > 1e15 ? 2 ** 64 : cost];
   });
   expect<unknown>(actual).toEqual(estimates);

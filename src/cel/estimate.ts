@@ -6,7 +6,7 @@ import { Uint } from "./values.ts";
 
 /**
  * Returns the size range that the schema allows for the value at a path, such as ["self", "spec", "names", "@items"].
- * "@keys", "@values" and "@indices" refer to the other parts of maps and lists.
+ * In a path, "@items" and "@indices" step into a list, and "@keys" and "@values" step into a map.
  */
 export type Sizes = (path: readonly string[]) => SizeEstimate | undefined;
 
@@ -98,6 +98,7 @@ class Estimator {
 
   #select(expr: Extract<Expr, { op: "select" }>): ExprEstimate {
     const operand = this.visit(expr.operand);
+    // The mode "test" is the presence test `has(a.b)`.
     if (expr.mode === "test") return { cost: operand.cost, size: exactly(1) };
     const { kind } = this.#checked.typeOf(expr.operand);
     const ownCost = kind === "map" || kind === "object" || expr.mode === "optional" ? costs.select : 0;
@@ -138,7 +139,10 @@ class Estimator {
     return { cost, size: size ?? this.#sizeOf(expr, undefined), entries };
   }
 
-  /** The sizes of a list's or map's entries: from its literal elements, or else from the schema at its path. */
+  /**
+   * Returns the entry sizes of a list or map. For a literal, they come from its elements. Otherwise they come from the
+   * schema.
+   */
   #entriesOf({ entries, path }: ExprEstimate, expr: Expr | undefined): EntrySizes | undefined {
     const kind = expr && this.#checked.typeOf(expr).kind;
     if (entries !== undefined || path === undefined || (kind !== "list" && kind !== "map")) return entries;
@@ -163,6 +167,7 @@ class Estimator {
     return { ...size, items: items ?? unknownSize };
   }
 
+  /** Estimates a fold, which is the comprehension that a macro such as `all` or `map` expands to. */
   #fold(expr: Fold): ExprEstimate {
     const range = this.visit(expr.range);
     const init = this.visit(expr.init);
@@ -193,8 +198,8 @@ class Estimator {
 }
 
 /**
- * Appends a segment to a value's path in the input. A call's result has no path, so the new path then starts at the
- * root of the input, as in cel-go.
+ * Appends `step` to a value's path in the input. If the value has no path, as with the result of a call, the new path
+ * is just `[step]`. cel-go does the same.
  */
 const childPath = ({ path = [] }: ExprEstimate, step: string): readonly string[] => [...path, step];
 

@@ -39,8 +39,8 @@ export class AccessDecisionCache implements AccessChecker {
 
 /**
  * The maximum number of work steps per evaluation, which Wherry enforces in addition to the cost limit. One step is
- * about one item compared, one character written, or 16 characters scanned. Kubernetes' cost model treats some of these
- * operations as free, so without this limit they could take seconds or exhaust memory.
+ * roughly the work of comparing one item, writing one character, or scanning 16 characters. Kubernetes' cost model
+ * treats some of these operations as free, so without this limit they could take seconds or exhaust memory.
  */
 const maxWork = 10_000_000;
 

@@ -47,7 +47,8 @@ export interface AccessDecision {
 
 export type Functions = ReadonlyMap<string, readonly Overload[]>;
 /**
- * A function's implementation. The `never` lets each implementation declare the parameter types of its own signature.
+ * A function's implementation. The parameters have type `never`, so that a function with any parameter types is
+ * assignable to this type.
  */
 type Implementation = (...args: never[]) => Value;
 
@@ -100,8 +101,8 @@ function parseSignature(signature: string): Pick<Overload, "name" | "isMember" |
 }
 
 /**
- * Finds the parenthesis that opens the argument list. It searches backwards, because of signatures like
- * "list(A).indexOf(A)".
+ * Finds the parenthesis that opens the argument list. It searches backwards, because the target type can also contain
+ * parentheses, as in "list(A).indexOf(A)".
  */
 function argumentListStart(head: string): number {
   let depth = 0;

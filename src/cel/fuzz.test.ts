@@ -43,7 +43,10 @@ describe("arbitrary input", () => {
   });
 });
 
-/** Ordinary and edge-case values by type. Other types are covered by the variable `x`, whose type is dyn. */
+/**
+ * Ordinary and edge-case values by type. The variable `x` has type dyn, so it can stand in for any type that is not
+ * listed.
+ */
 const samples: Readonly<Record<string, readonly string[]>> = {
   bool: ["true", "[1, 2].exists(i, i > 1)"],
   int: ["0", "-1", "7", "9223372036854775807", "-9223372036854775808"],
@@ -122,6 +125,7 @@ describe("properties", () => {
   test("string literals round-trip", () => {
     fc.assert(
       fc.property(fc.string({ unit: "binary" }), (text) => {
+        // Skip strings with surrogate code units.
         if (/\\u(?![0-9a-f])|[\ud800-\udfff]/.test(JSON.stringify(text)) || JSON.stringify(text).includes("\\ud"))
           return;
         expect(evaluateToJson(JSON.stringify(text).replaceAll("\\/", "/"))).toBe(text);
@@ -134,6 +138,7 @@ describe("properties", () => {
     fc.assert(
       fc.property(fc.jsonValue({ noUnicodeString: false }), (value) => {
         const roundTripped = JSON.parse(JSON.stringify(value));
+        // Skip values that contain very large or very long numbers.
         if (/e\+?\d|\d{16}/.test(JSON.stringify(roundTripped))) return;
         expect(toJson(fromJson(roundTripped))).toEqual(roundTripped);
         expect(

@@ -16,8 +16,8 @@ import {
 } from "./values.ts";
 
 /**
- * Converts JSON to a CEL value of the declared type. With `dyn`, integers become ints. Lists and objects are lazy views
- * that never modify the underlying data.
+ * Converts JSON to a CEL value of the declared type. If the type is `dyn`, whole numbers become CEL ints rather than
+ * doubles. Lists and objects are lazy views that never modify the underlying data.
  */
 export function fromJson(data: unknown, type: Type = dyn): Value {
   if (data === null || data === undefined) return null;
@@ -76,12 +76,13 @@ class JsonList extends ListValue {
   at(index: number): Value {
     return fromJson(this.#items[index], this.#type.item);
   }
+  /** The list's merge strategy, from x-kubernetes-list-type. */
   override get merge(): ListType["merge"] {
     return this.#type.merge;
   }
 }
 
-/** A view of a JSON object as a CEL object with declared fields, as a map, or as an untyped value. */
+/** A view of a JSON object. Depending on the declared type, it acts as a CEL object with fixed fields, or as a map. */
 class JsonMap extends MapValue {
   override readonly typeName: string;
   readonly #data: Readonly<Record<string, unknown>>;
@@ -127,7 +128,7 @@ const maxValues = 1_000_000;
 
 /**
  * Converts a value to JSON. Returns a CelError for a uint beyond int64, a map with non-string keys, or more than a
- * million values. Values of library types become strings.
+ * million values. Values of library types, such as quantities and URLs, become strings.
  */
 export function toJson(value: Value): unknown {
   let valueCount = 0;

@@ -4,6 +4,7 @@ import { Environment } from "./environment.ts";
 import { fromJson } from "./json.ts";
 import { int } from "./types.ts";
 
+/** The value of the variable `o` in the expressions below. */
 const object = fromJson({ x: 1, s: "text", m: { k: [1, 2] }, half: 1.5, nothing: null, "a-b": true });
 
 /** Expressions and their results according to the language definition (cel-spec). A leading "!" marks an error. */

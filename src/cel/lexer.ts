@@ -53,7 +53,10 @@ function nextToken(source: string, at: number): Token {
   return { type: "symbol", text: symbol, at };
 }
 
-/** The magnitude of the smallest int. It does not fit in an int, so the parser accepts it only after "-". */
+/**
+ * The absolute value of the smallest int, 2^63. This value is too large for an int, so the parser accepts it only after
+ * "-".
+ */
 export const minIntMagnitude = maxInt + 1n;
 
 function numberOf(text: string, at: number): Literal {

@@ -103,8 +103,8 @@ function fold(
 }
 
 /**
- * Expands `optMap` and `optFlatMap`. The target is bound to a name instead of being duplicated, which would make a
- * chain of these macros grow exponentially.
+ * Expands `optMap` and `optFlatMap`. The expansion uses the target twice, so it binds the target to a variable. Copying
+ * the target instead would double the size of the tree for each macro in a chain.
  */
 function optionalMap(target: Expr, variableName: string, body: Expr, flat: boolean, at: number): Expr {
   const callOnTarget = (text: string): Expr => ({

@@ -41,7 +41,7 @@ function typeOf(type: FieldType): Type {
     case "list":
       return listOf(typeOf(type.item));
     case "map":
-      // A recursive map type has dyn values.
+      // If the map's value type is the map itself, use dyn to avoid endless recursion.
       return mapOf(string, type.value === type ? dyn : typeOf(type.value));
     case "string":
       return string;

@@ -4,7 +4,7 @@ import { children, type Expr, type MapEntry, type Struct, SyntaxProblem } from "
 
 /** The maximum length in code points, as in cel-go. */
 const maxLength = 100_000;
-/** The maximum nesting depth, as in cel-go. */
+/** The maximum nesting depth of the source text, as in cel-go. */
 const maxDepth = 250;
 
 /** Reserved words. They cannot be variable names, but may be field names. */
@@ -28,7 +28,10 @@ export function parse(source: string): Expr {
   return expr;
 }
 
-/** Limits the depth of the tree, because the checker and the evaluator are recursive. */
+/**
+ * The maximum depth of the syntax tree after macros are expanded. The limit is needed because the checker and the
+ * evaluator are recursive.
+ */
 const maxTreeDepth = 1_000;
 
 function checkDepth(root: Expr): void {
@@ -207,7 +210,8 @@ class Parser {
     }
     if (this.#accept("[")) return { op: "list", at, ...this.#items("]") };
     if (this.#accept("{")) return { op: "map", at, entries: this.#entries() };
-    // A leading dot marks an absolute name. It is ignored, because only the root container exists.
+    // Skip a leading dot. In CEL, it means that the name is resolved in the root namespace, which is the only namespace
+    // here.
     if (token.text === "." && token.type === "symbol") this.#position++;
     if (this.#token.type !== "name" || this.#token.text === "in")
       this.#fail(

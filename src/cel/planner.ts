@@ -23,13 +23,14 @@ import {
 /** An expression compiled to one function. Errors are returned as values. */
 export type Step = (evaluation: Evaluation) => Value;
 
+/** Compiles a type-checked expression to a function. cel-go calls this planning. */
 export function plan(checked: CheckedExpression): Step {
   return new Planner(checked).step(checked.expr);
 }
 
 /**
- * The list that a fold (a comprehension such as `map` or `filter`) builds. It can grow in place, because it is not
- * visible until the fold has finished.
+ * A list under construction by a fold, which is a comprehension such as `map` or `filter`. Appending in place is safe,
+ * because expressions cannot see the list until the fold has finished.
  */
 class GrowingList extends PlainList {
   declare readonly items: Value[];
@@ -44,6 +45,7 @@ class GrowingMap extends PlainMap {
 }
 
 interface Local {
+  /** The variable's index in `evaluation.locals`. */
   readonly slot: number;
   /** The initializer of a let variable, evaluated on the first read. */
   readonly initializer?: Step;
@@ -67,6 +69,8 @@ class Planner {
       case "name":
         return this.#name(expr, expr.name);
       case "select":
+        // The checker may have resolved `a.b` as one qualified name. It is then not a local variable, so no name is
+        // passed.
         return this.#checked.references.has(expr) ? this.#name(expr, "") : this.#select(expr);
       case "call":
         return this.#call(expr);
@@ -126,6 +130,7 @@ class Planner {
     };
   }
 
+  /** Compiles a field selection. `mode` is "value" for `a.b`, "test" for `has(a.b)`, and "optional" for `a.?b`. */
   #select({ operand: from, field, mode }: Select): Step {
     const operand = this.step(from);
     const noSuchKeyError = noSuchKey(field);
@@ -288,8 +293,8 @@ class Planner {
         if (!visitsAll && condition(evaluation) === false) return false;
         const value = step(evaluation);
         locals[slots.accumulator] = value;
-        // Stop at the first error. `all` and `exists` continue instead, because a later item can still decide their
-        // result.
+        // Most macros stop at the first error. `all` and `exists`, the only macros with a loop condition, continue
+        // because a later item can still decide their result.
         return !(visitsAll && isError(value));
       };
       if (items instanceof ListValue) {
@@ -382,6 +387,10 @@ function appendStep(list: Step, item: Step): Step {
   };
 }
 
+/**
+ * Inserts an entry into the map that a fold builds. If `value` is undefined, `keyOrMap` evaluates to a map, and all of
+ * its entries are inserted.
+ */
 function insertStep(map: Step, key: Step, value: Step | undefined): Step {
   return (evaluation) => {
     const growingMap = map(evaluation);

@@ -88,6 +88,7 @@ class RuleChecker {
     }
     for (const [index, { rule, program, message, readsOldSelf }] of compileRuleList(rules, type).entries()) {
       const path = `${at}[${index}]`;
+      // A string in place of a program is a compile error.
       if (typeof program === "string") this.errors.push(invalidRuleError(`${path}.rule`, rule, program));
       else
         this.#recordCost(
@@ -158,8 +159,8 @@ function childCount(schema: RuleSchema, count: number): number | undefined {
 }
 
 /**
- * The maximum number of values in a list that has no size limit. It assumes a maximum-size request filled with the
- * smallest possible values and their commas.
+ * Returns how many values of this type fit in a request of the maximum size (3 MiB). Each value takes its smallest JSON
+ * encoding plus a comma. This bounds a list or map that has no size limit.
  */
 function unboundedCount(type: SchemaType): number {
   return Math.floor((3 * 1024 * 1024) / (type.minJsonBytes + 1));

@@ -16,9 +16,10 @@ import { Optional, type Value } from "./values.ts";
 /**
  * x-kubernetes-validations: the rules that a CRD's schema imposes on objects.
  *
- * When a CRD is written, `ruleProblems(schema, path)` (schema_rule_check.ts) validates its rules. When it is served,
- * call `compileRules(schema)` once for each version. Then call `rules.validate(object, old)` for each write, after
- * defaulting and after the schema's other validation has passed. All of these are synchronous and take bounded time.
+ * When a CRD is written, `ruleProblems(schema, path)` (schema_rule_check.ts) validates its rules. When the CRD is
+ * served, call `compileRules(schema)` once for each version. Then call `rules.validate(object, old)` for each write,
+ * after defaulting and after the schema's other validation has passed. All of these are synchronous and take bounded
+ * time.
  */
 export interface SchemaRules {
   /**
@@ -70,8 +71,8 @@ interface RuleNode {
 }
 
 /**
- * Compiles the rules in `rules` against the types in `schema`. The two schemas differ only for the branches of an
- * allOf.
+ * Compiles the rules of the schema `ruleSource`, using the types that `schema` declares. Usually both are the same
+ * schema. Inside an allOf, `ruleSource` is the branch, and `schema` is the enclosing schema.
  */
 function compileNode(rules: RuleSchema, schema: RuleSchema, root: boolean, name: string): RuleNode | undefined {
   if (!hasRules(rules)) return undefined;
@@ -149,8 +150,8 @@ interface OldValue {
   readonly value: unknown;
   readonly isCorrelated: boolean;
   /**
-   * Whether the update left the value unchanged. If the value cannot be matched to an old value, the nearest ancestor
-   * that can be matched is compared instead.
+   * Whether the update left the value unchanged. If `isCorrelated` is false, this reports on the nearest correlated
+   * ancestor instead.
    */
   isUnchanged(): boolean;
 }

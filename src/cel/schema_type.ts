@@ -51,11 +51,11 @@ const scalar = (type: Type, minJsonBytes: number, max = 0): SchemaType => ({ typ
 const mapKeyType = scalar(string, 2, 0);
 
 /**
- * Converts a schema to a CEL type. Returns undefined if expressions cannot access the value, because the schema (or its
- * item or value schema) has no type.
+ * Converts a schema to a CEL type. Returns undefined if the schema has no type, or is a list or map of untyped values.
+ * Expressions cannot access such values.
  *
- * `isResourceRoot` is true for the schema of a resource, which implicitly has a kind and a name. `name` distinguishes
- * object types.
+ * `isResourceRoot` is true for the top-level schema of a resource, which implicitly has `kind` and `metadata.name`.
+ * `name` becomes the CEL type name if the schema is an object.
  */
 export function schemaType(declared: RuleSchema, isResourceRoot: boolean, name = "self"): SchemaType | undefined {
   if (declared["x-kubernetes-int-or-string"] === true) return scalar(dyn, 1, textLimit(declared));

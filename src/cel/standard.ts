@@ -67,7 +67,10 @@ const listConcatCost: CostRule = {
   actual: () => 1,
 };
 
-/** The maximum depth of nested list concatenations. A deeper chain is copied into a flat list, which counts as work. */
+/**
+ * The maximum nesting depth of concatenated list views. A deeper list is copied into a flat list, and the copy counts
+ * against the evaluation's work limit.
+ */
 const maxJoins = 32;
 
 function join(a: ListValue, b: ListValue, meter: Meter): ListValue {
@@ -157,7 +160,10 @@ for (const [operator, holds] of orderingOperators) {
   ordering.add([`${operator}(string, string) -> bool`, `${operator}(bytes, bytes) -> bool`], test, comparisonCost);
 }
 
-/** Returns `list[index]`. The index must be an int, or, if its type is dyn, any number with an integer value. */
+/**
+ * Returns `list[index]`. The index is normally an int. A dyn index may also be a uint or a double with an integer
+ * value.
+ */
 export function itemAt(list: ListValue, index: Value): Value {
   const position = index instanceof Uint ? Number(index.value) : Number(index);
   if (!Number.isInteger(position)) return new CelError(`unsupported index type '${typeName(index)}' in list`);
@@ -309,6 +315,7 @@ const fields: readonly [string, (date: Date) => number][] = [
 ];
 for (const [name, field] of fields) {
   timeFunctions.add(`timestamp.${name}() -> int`, (time: Timestamp) => {
+    // The empty zone means UTC.
     const date = wallClock(time, "");
     return date instanceof CelError ? date : BigInt(field(date));
   });

@@ -48,7 +48,9 @@ export interface List {
   readonly op: "list";
   readonly at: number;
   readonly items: readonly Expr[];
-  /** The indexes of `?item` elements, which are optionals that are omitted when empty. */
+  /**
+   * The indexes of the items that are written as `?item`. Such an item is an optional, and is left out if it is empty.
+   */
   readonly optional: ReadonlySet<number>;
 }
 
@@ -66,8 +68,9 @@ export interface Struct {
 }
 
 /**
- * A comprehension, which list and map macros expand to. `accumulator` starts as `init`, and is set to `step` for each
- * item while `condition` holds. `result` is the final value.
+ * A comprehension: the loop that results from expanding a macro such as `all` or `filter`. The accumulator variable
+ * starts as `init`. For each item of `range`, it is set to `step`, for as long as `condition` holds. `result` computes
+ * the final value.
  */
 export interface Fold {
   readonly op: "fold";

@@ -24,7 +24,8 @@ export function parseTimestamp(text: string): Timestamp | undefined {
   const date = new Date(0);
   date.setUTCFullYear(part(1), part(2) - 1, part(3));
   date.setUTCHours(part(4), part(5), part(6));
-  // Date normalizes an impossible day or hour, so a round trip detects it.
+  // Reject an impossible day or hour, such as 30 February. Date rolls it over, so the formatted date differs from the
+  // input.
   if (date.toISOString().slice(-24, -5) !== text.slice(0, 19).toUpperCase()) return undefined;
   const offset = BigInt((part(9) * 60 + part(10)) * 60 * (match[8] === "-" ? -1 : 1));
   const nanos = BigInt((match[7] ?? "").padEnd(9, "0"));
@@ -84,7 +85,8 @@ export function durationText({ nanos }: Duration): string {
 }
 
 /**
- * The local time in `zone` ("America/New_York", "+05:30", or "" for UTC), as a Date whose UTC fields hold that time.
+ * Converts a timestamp to the local time in `zone`, such as "America/New_York", "+05:30", or "" for UTC. Read the local
+ * time from the returned Date with its getUTC* methods.
  */
 export function wallClock({ nanos }: Timestamp, zone: string): Date | CelError {
   const milliseconds =

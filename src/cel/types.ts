@@ -26,8 +26,8 @@ export interface ListType {
   readonly kind: "list";
   readonly item: Type;
   /**
-   * From x-kubernetes-list-type. For sets and map lists, equality ignores the order and `+` merges items. `keys` are
-   * the fields that identify an item.
+   * Set only if x-kubernetes-list-type is "set" or "map". For such lists, equality ignores the order, and `+` merges
+   * items. For the type "map", `keys` names the fields that identify an item.
    */
   readonly merge?: "set" | { readonly keys: readonly string[] };
 }

@@ -122,8 +122,8 @@ function mapParams(type: Type, replace: (name: string) => Type): Type {
 }
 
 /**
- * Returns the more general of two compatible types: a part is dyn if it is dyn in either type. Returns `a` itself if it
- * is already general enough.
+ * Combines two compatible types into the more general type, using dyn wherever either has dyn. For example, list(int)
+ * and list(dyn) give list(dyn). Returns `a` itself if it is already general enough.
  */
 export function moreGeneral(a: Type, b: Type): Type {
   if (a.kind === "dyn" || b.kind === "param") return a;

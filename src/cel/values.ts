@@ -52,13 +52,16 @@ export abstract class ListValue {
   abstract readonly size: number;
   /** Returns the item at `index`, which must be in range. */
   abstract at(index: number): Value;
-  /** From x-kubernetes-list-type. If set, equality ignores the order and `+` merges items. */
+  /**
+   * Set only if x-kubernetes-list-type is "set" or "map". For such lists, equality ignores the order, and `+` merges
+   * items.
+   */
   get merge(): "set" | { readonly keys: readonly string[] } | undefined {
     return undefined;
   }
 }
 
-/** A map, or an object with fields. An object's `typeName` is not "map". */
+/** A map, or an object with fields. For an object, `typeName` is the name of the object's type instead of "map". */
 export abstract class MapValue {
   abstract readonly size: number;
   readonly typeName: string = "map";
@@ -159,7 +162,7 @@ export function keyText(key: Value): string | undefined {
 
 export class PlainMap extends MapValue {
   readonly #entries: ReadonlyMap<string, readonly [Value, Value]>;
-  /** The entries are keyed by `keyText`. */
+  /** The entries are keyed by `canonicalKey`. */
   constructor(entries: ReadonlyMap<string, readonly [Value, Value]>) {
     super();
     this.#entries = entries;

@@ -50,7 +50,7 @@ export interface CliEnv {
   readonly restoreFiles?: Pick<RestoreFiles, "freeBytes" | "list" | "kindOf" | "resolve">;
   /** The ports on which this host's processes listen. */
   listeningPorts?(): Promise<readonly { readonly port: number; readonly protocol: string }[]>;
-  /** Calls `callback` on these signals instead of exiting, until the returned function is called. */
+  /** Makes these signals call `callback` instead of ending the process. Returns a function that removes the handler. */
   onSignal?(signals: readonly ("SIGINT" | "SIGTERM" | "SIGHUP")[], callback: () => void): () => void;
   /** Rolls the node in `dataDir` back to the executable that it ran before its last upgrade. */
   rollBackLocally?(

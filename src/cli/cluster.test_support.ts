@@ -34,7 +34,10 @@ export interface Outcome {
 
 export const nowMs = Date.parse("2026-11-23T12:00:00Z");
 
-/** A fake clock whose timers fire immediately and advance the time by their delay. */
+/**
+ * A fake clock whose timers fire immediately and advance the time by their delay. Timers longer than `maxDelayMs` never
+ * fire.
+ */
 function instantClock(maxDelayMs = Number.POSITIVE_INFINITY): Clock {
   let elapsedMs = 0;
   return {
@@ -94,6 +97,7 @@ export interface CliTestOptions {
   readonly respond?: Responder;
   readonly files?: Readonly<Record<string, string>>;
   readonly input?: string;
+  /** Whether standard input and output are a terminal. */
   readonly terminal?: boolean;
   readonly webSocket?: (url: string) => WebSocketClientConnection;
   readonly uninstall?: CliEnv["uninstall"];
@@ -105,7 +109,10 @@ export interface CliTestOptions {
   readonly tcpServer?: CliEnv["tcpServer"];
   /** Replaces the default environment, which sets only KUBECONFIG. */
   readonly environment?: CliEnv["environment"];
-  /** Longer timers never fire. Without this, every timeout expires at once. */
+  /**
+   * The longest timer delay that still fires. By default every timer fires immediately, so every timeout expires at
+   * once.
+   */
   readonly maxTimerMs?: number;
   readonly runningNode?: string;
   readonly localFiles?: CliEnv["files"];

@@ -1,4 +1,7 @@
-/** An unset shell variable must not redirect or widen a command that deletes or replaces data. */
+/**
+ * An unset shell variable expands to an empty argument. Commands that delete or replace data must reject such an
+ * argument, because falling back to a default could affect the wrong data.
+ */
 import { expect, test } from "bun:test";
 import { wherry } from "./cluster.test_support.ts";
 

@@ -2,7 +2,10 @@ import { ConnectionFailed } from "../client/rest/errors.ts";
 import { describeError } from "../env/log.ts";
 import { StatusError } from "../kinds/meta/status_error.ts";
 
-/** A usage error, which exits with code 2. The message should state the invalid value, the reason and the next step. */
+/**
+ * A usage error, which makes the CLI exit with code 2. The message should state the invalid value, the reason and the
+ * next step.
+ */
 export class UsageError extends Error {
   override readonly name = "UsageError";
 }

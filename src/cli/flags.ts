@@ -36,6 +36,7 @@ export function normaliseFlags(
     const option = byName.get(name);
     if (option === undefined) normalised.push(arg);
     else if (option.required) {
+      // In commander, `required` and `optional` refer to the flag's value, not to the flag itself.
       if (assignment) normalised.push(option.long ?? name, assignment[2] ?? "");
       else if (index + 1 < argv.length) normalised.push(name, argv[++index] ?? "");
       else normalised.push(name);

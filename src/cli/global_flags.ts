@@ -69,8 +69,8 @@ export function readGlobalFlags(options: Readonly<Record<string, unknown>>): Glo
 }
 
 /**
- * Throws for -n "", which usually comes from an unset shell variable. Commands that delete or replace data call this,
- * because without -n they act on another namespace, or on all namespaces.
+ * Throws for -n "", which usually comes from an unset shell variable. An empty -n is otherwise ignored, so a command
+ * would act on the default namespace or on all namespaces. Call this in commands that delete or replace data.
  */
 export function rejectEmptyNamespace({ hasEmptyNamespace }: GlobalFlags): void {
   if (hasEmptyNamespace) throw new UsageError("--namespace is empty: specify a namespace, or omit the flag");

@@ -136,7 +136,10 @@ export function missingCommandError(path: readonly string[]): UsageError | undef
     : undefined;
 }
 
-/** The error for a flag that only kubectl has. Undefined for any other flag. An empty path checks the global flags. */
+/**
+ * The error for a flag that only kubectl has. Undefined for any other flag. `path` is the command, such as ["rollout",
+ * "undo"]. If it is empty, only the global flags are checked.
+ */
 export function missingFlagError(path: readonly string[], flag: string): UsageError | undefined {
   const commandFlags = path.length === 0 ? "" : missingFlags[path.join(" ")];
   if (

@@ -18,7 +18,8 @@ import { openSession } from "./session.ts";
 import { suggestionsFor } from "./suggestions.ts";
 
 /**
- * Commands that import the command table, and so cannot be listed in it. Shell completion scripts call `__complete`.
+ * These commands are not in the command table, because they import that table. Shell completion scripts call
+ * `__complete`.
  */
 const metaCommands = [
   { name: "__complete", summary: "", load: () => import("./commands/cluster/complete.ts") },
@@ -32,7 +33,10 @@ interface ResolvedCommand {
   readonly rest: readonly string[];
 }
 
-/** Runs one command line. Resolves to the exit code: 0 success, 1 failure, 2 incorrect usage, or a container's code. */
+/**
+ * Runs one command line, and resolves to the exit code: 0 for success, 1 for failure and 2 for incorrect usage.
+ * Commands such as `exec` pass on the container's exit code.
+ */
 export async function runCommandLine(argv: readonly string[], env: CliEnv): Promise<number> {
   const { terminal } = env;
   let path = "wherry";
@@ -95,7 +99,7 @@ async function execute(
   const commandFlags = new Set(command.options.flatMap(({ long, short }) => [long, short ?? long]));
   for (const option of globalOptions.filter(({ long }) => !commandFlags.has(long)))
     command.addOption(commandFlags.has(option.short) ? new Option(`${option.long} <value>`).hideHelp() : option);
-  // Commander prints nothing: help is rendered below, and errors are printed by report().
+  // Silence Commander's own output. Help is rendered below, and errors are printed by reportError().
   command.configureOutput({ writeOut: () => undefined, writeErr: () => undefined });
   command.hook("preAction", (current) => {
     flags = readGlobalFlags(current.opts());
@@ -111,8 +115,8 @@ async function execute(
   } catch (error) {
     if (error instanceof CommanderError && error.code === "commander.helpDisplayed")
       return await terminal.write(renderHelp(commandPage(path, resolved.entry, command), textWidth(terminal)));
-    // Check for flags that only kubectl has, whatever the error. Commander reports a missing required flag first, and
-    // leaves unknown flags in `args`.
+    // After any parsing error, look for flags that only kubectl supports. Commander may have reported a missing
+    // required flag instead of the unknown flag, which it leaves in `args`.
     if (error instanceof CommanderError)
       for (const arg of command.args.filter((argument) => !cli.afterDash?.includes(argument))) {
         const kubectlOnlyError = missingFlagError(resolved.path, /^(--[^=]+|-\w)/.exec(arg)?.[0] ?? "");
@@ -141,6 +145,7 @@ function resolveCommand(argv: readonly string[]): ResolvedCommand {
     const arg = argv[position] ?? "";
     if (arg === "--") return toResolvedCommand(entry, path, [...remainingArgs, ...argv.slice(position)]);
     const [, flag = "", value] = /^(--[^=]+|-[a-z])=?(.+)?$/s.exec(arg) ?? [];
+    // `leadingFlags` may precede a subcommand, as in `compose -f FILE up`. They are passed on under their long names.
     const longFlag = entry?.leadingFlags?.[flag];
     if (longFlag !== undefined)
       remainingArgs.push(longFlag, ...(value === undefined ? argv.slice(++position, position + 1) : [value]));
@@ -164,8 +169,7 @@ function resolveCommand(argv: readonly string[]): ResolvedCommand {
         found === undefined ? [arg] : found.subcommands ? [] : [found.name, argv[position + 1] ?? ""];
       const kubectlOnlyError = missingCommandError([...path, ...wordsToCheck]);
       if (kubectlOnlyError !== undefined) throw kubectlOnlyError;
-      // For an unknown command, first check whether the argument is really the value of a global flag that only kubectl
-      // has.
+      // The unknown word may be the value of a preceding kubectl-only flag. If so, report that flag instead.
       if (found === undefined) throw missingFlagError([], argv[position - 1] ?? "") ?? unknownCommand(arg, path, table);
       entry = found;
       path.push(found.name);

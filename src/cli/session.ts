@@ -37,7 +37,7 @@ async function findKubeconfig(env: CliEnv, flags: GlobalFlags): Promise<string> 
   );
 }
 
-/** Where a node on this host writes its kubeconfig, the most likely path first. */
+/** Returns the paths to which a node on this host may have written its kubeconfig, most likely first. */
 export async function nodeKubeconfigs(env: LocalHost): Promise<string[]> {
   const { WHERRY_WRITE_KUBECONFIG: writePath, WHERRY_DATA_DIR: customDataDir } = env.environment;
   const { dataDir, settings } = await findLocalNode(writePath ? { disk: env.disk, environment: env.environment } : env);

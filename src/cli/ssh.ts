@@ -3,8 +3,8 @@ import type { Cli } from "./cli.ts";
 import { UsageError } from "./errors.ts";
 
 /**
- * A shell prefix that sets $S to "sudo -n" unless the user is root. Docker and the node's files require root, so other
- * users need passwordless sudo.
+ * A shell prefix that sets $S to "sudo -n", or to nothing if the user is root. Docker and the node's files require
+ * root, so a non-root user needs passwordless sudo.
  */
 const sudoPrefix = 'S=; [ "$(id -u)" = 0 ] || S="sudo -n"; ';
 

@@ -4,7 +4,10 @@ import { UsageError } from "./errors.ts";
 import { absolutePath } from "./path.ts";
 import { readNamedFile } from "./read_file.ts";
 
-/** Reads --env-file and --env, which takes precedence. A variable that should be removed is null. */
+/**
+ * Reads the variables from --env-file and --env. Values from --env take precedence. A null value means that the
+ * variable should be removed.
+ */
 export async function readVariableFlags(
   { env }: Cli,
   flags: { readonly envFile?: readonly string[] | undefined; readonly env?: readonly string[] | undefined },

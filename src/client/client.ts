@@ -15,7 +15,7 @@ export interface ObjectName {
 }
 
 export interface SelectOptions {
-  /** If absent, all namespaces. */
+  /** The namespace to search (default: all namespaces). */
   readonly namespace?: string | undefined;
   readonly labelSelector?: string | undefined;
   readonly fieldSelector?: string | undefined;
@@ -51,13 +51,13 @@ const initialEventsEndAnnotation = "k8s.io/initial-events-end";
 /**
  * The typed API client.
  * - Every method throws a StatusError or a connection error on failure.
- * - Returned objects may be shared, so do not modify them. Use `editable()` to get a copy.
+ * - Returned objects may be shared, so do not modify them. Use `mutableCopy()` to get a copy.
  * - The client takes ownership of the objects and patches that are passed to it.
  * - Writes send the object's resourceVersion, and fail with 409 Conflict if it is stale.
  *
- * The transport supplies the caller's identity. For components that run only on the leader, it also supplies the
- * leadership term that each write is checked against. Wrapping the transport therefore intercepts every write made
- * through this client.
+ * The transport supplies the caller's identity. For components that run only on the leader, it also attaches the
+ * leadership term, so that a former leader's writes are rejected. Every request goes through the transport, so wrap it
+ * to intercept writes.
  */
 export class Client {
   readonly #transport: Transport;

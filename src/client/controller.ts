@@ -22,9 +22,10 @@ export interface ControllerOptions {
   /** The number of keys to process concurrently. Default: 1. */
   readonly workers?: number;
   /**
-   * Moves the key's object towards its desired state. It is level-triggered: it receives only the key, reads the
-   * current state itself, and may be called at any time. A NotFound error counts as success, because the deletion's
-   * watch event triggers another reconcile if one is needed. Other errors are retried with exponential back-off.
+   * Moves the key's object towards its desired state. This function is level-triggered: it receives only the key, reads
+   * the current state itself, and may be called at any time. Errors are retried with exponential back-off, except for
+   * NotFound. NotFound means that an object was deleted, and the watch event for that deletion triggers another
+   * reconcile if needed.
    */
   // biome-ignore lint/suspicious/noConfusingVoidType: most controllers return nothing
   reconcile(key: string): Promise<ReconcileResult | void>;

@@ -25,9 +25,13 @@ export class ControllerMetrics {
     this.#clock = clock;
   }
 
-  /** Starts recording metrics for the queue. It replaces any earlier queue of that name, which has been shut down. */
+  /**
+   * Starts recording metrics for the queue. If a controller restarts, its new queue replaces the old queue of the same
+   * name.
+   */
   register(name: string, queue: WorkQueue): void {
     this.#queues.set(name, queue);
+    // When each key entered its current phase: waiting in the queue, or being processed.
     const phaseStartMs = new Map<string, number>();
     const labels = { name };
     const secondsInPhase = (key: string) =>

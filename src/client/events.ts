@@ -39,8 +39,8 @@ const maxBurstEvents = 25;
 const refillMs = 300_000;
 const maxCacheEntries = 4096;
 /**
- * Events with the same reason are combined once there are this many distinct messages, each within `similarWindowMs` of
- * the previous event. Matches client-go.
+ * How many distinct messages an object's events may have for one reason before the events are combined. The count is
+ * reset after `similarWindowMs` without such an event. Matches client-go.
  */
 const combineThreshold = 10;
 const similarWindowMs = 600_000;
@@ -49,7 +49,7 @@ const similarWindowMs = 600_000;
  * Records Kubernetes Events.
  * - `report` never throws and never blocks. An event that cannot be written is logged and dropped.
  * - A repeat (same object, type, reason and message) updates the existing event's `count` and `lastTimestamp`.
- * - Many events that differ only in their message, such as a ReplicaSet's errors that name each pod, are combined into
+ * - If many events differ only in their message (for example, in a pod name), they are combined into
  * one event with the latest message.
  * - Each object is rate-limited to a burst of 25 events, and then one every five minutes.
  * - Events are written sequentially, in the order of the `report` calls.
@@ -109,7 +109,10 @@ export class EventRecorder {
     return true;
   }
 
-  /** Whether the object has recently had so many distinct messages for this reason that they should be combined. */
+  /**
+   * Records the message, and returns whether to combine this event with similar events. That happens if the object has
+   * recently had many distinct messages for the same reason.
+   */
   #shouldCombine(uid: string | undefined, type: string, reason: string, message: string, atMs: number): boolean {
     const key = JSON.stringify([uid, type, reason]);
     const previous = this.#similarEvents.get(key);
@@ -169,7 +172,7 @@ export class EventRecorder {
 
   /**
    * The suffix of an event's name: nanoseconds since the epoch in hexadecimal, as in Kubernetes. The sub-millisecond
-   * digits are a counter that makes it unique.
+   * digits are a counter that makes the name unique.
    */
   #nameSuffix(atMs: number): string {
     this.#sequence = (this.#sequence + 1) % 1_000_000;

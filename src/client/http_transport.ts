@@ -91,8 +91,8 @@ export function httpTransport(options: HttpTransportOptions): Transport {
           yield { type: event.type, object: event.object };
         }
       } catch (error) {
-        // Ignore errors of the connection itself. A server may close a watch at any time, so the caller already resumes
-        // a watch that ends.
+        // Treat a connection error as a normal end of the watch. Callers always resume a watch that ends, because a
+        // server may close a watch at any time.
         if (error instanceof StatusError) throw error;
       }
     },

@@ -51,7 +51,7 @@ export class Informer<T extends KubeObject> {
   }
 
   /**
-   * Allows the kind to be missing, for example on a server of an earlier release or if a CRD is not installed. If the
+   * Allows the kind to be missing, for example if the server runs an older release or a CRD is not installed. If the
    * server responds with 403 or 404, the informer counts as synced, keeps its cache, and retries the list later.
    */
   makeOptional(): this {
@@ -65,7 +65,10 @@ export class Informer<T extends KubeObject> {
     for (const object of this.#objects.values()) handlers.add?.(object);
   }
 
-  /** Adds an index by values computed from each object. A second call with the same name is ignored. */
+  /**
+   * Adds an index. `indexFunction` returns the values under which an object is indexed. A second call with the same
+   * name is ignored.
+   */
   addIndex(name: string, values: (object: Observed<T>) => readonly string[]): void {
     if (this.#indexes.has(name)) return;
     const index = new Index(values);
@@ -275,8 +278,8 @@ class Index<T extends KubeObject> {
   }
 
   /**
-   * Returns the sorted keys for an index value. The result is cached until the set changes, because the same lists are
-   * requested often.
+   * Returns the sorted keys for an index value. The same values are looked up often, so the sorted list is cached until
+   * a key is added or removed.
    */
   keys(value: string): readonly string[] {
     const sorted = this.#sortedKeysByValue.get(value);

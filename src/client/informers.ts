@@ -3,8 +3,8 @@ import { abortedWith } from "../lib/abort.ts";
 import { Informer, type InformerOptions } from "./informer.ts";
 
 /**
- * One shared informer per kind. `of` returns the same informer for the same kind. An informer that is requested after
- * `start` starts immediately. All informers stop when the signal passed to `start` is aborted.
+ * Holds one shared informer per kind, which `of(kind)` creates on first use. Once `start()` has been called, new
+ * informers run immediately. All informers stop when the signal passed to `start()` is aborted.
  */
 export class Informers {
   readonly #options: InformerOptions;

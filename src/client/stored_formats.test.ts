@@ -32,6 +32,7 @@ async function clusterOf(...versions: string[]) {
   return { api, client };
 }
 
+// "volume-holds" and "agents" are names of stored data formats. Both require Wherry 0.2.0.
 test("rejects a stored data format while any node runs a release that does not support it", async () => {
   const { client } = await clusterOf("v1.35.0+wherry.0.2.0.g1a2b3c4d", "v1.35.0+wherry.0.1.0");
   await expect(useFormat(client, "volume-holds")).rejects.toThrow('node "n1" runs 0.1.0');

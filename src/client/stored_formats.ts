@@ -1,7 +1,7 @@
 /**
- * Guards stored data formats that older releases would mishandle. Call `useFormat` before storing such data. It checks
- * that every node supports the format, and records that the format is in use, so that no node can be downgraded
- * afterwards.
+ * Guards stored data formats that older releases would mishandle. Call `useFormat` before storing such data. That
+ * function checks that every node supports the format, and records the format in a ConfigMap. From then on, no node can
+ * be downgraded to a release that lacks the format.
  */
 import { type ConfigMap, configMapKind } from "../kinds/core/config_map.ts";
 import { nodeKind } from "../kinds/core/node.ts";
@@ -16,7 +16,10 @@ export const storedFormats = {
    * the pod.
    */
   "volume-holds": "0.2.0",
-  /** An older leader does not replicate or fail over, and an older kubelet cannot mount the volume. */
+  /**
+   * Volumes with copies on several nodes. An older leader would not replicate them or fail them over, and an older
+   * kubelet cannot mount them.
+   */
   "replicated-volumes": "0.2.0",
   /**
    * Join tokens that are valid for only one node role. An older server would ignore the role, and give the CA key to
@@ -28,7 +31,10 @@ export const storedFormats = {
 } as const;
 
 export const formatsConfigMap = { namespace: "kube-system", name: "wherry-stored-formats" } as const;
-/** Set during an upgrade: the oldest version that a node may be running when the upgrade ends. */
+/**
+ * Set only during an upgrade. The value is the oldest version that a node could end up running, for example after a
+ * rollback.
+ */
 const pinAnnotation = "wherry.io/upgrade-oldest-version";
 
 export interface Requirement {
@@ -39,8 +45,8 @@ export interface Requirement {
 const tooOldError = (message: string) => new StatusError(409, "VersionTooOld", message);
 
 /**
- * Records that the format is in use. Throws a 409 error if a node is too old for the format, or could still be too old
- * when the current upgrade ends.
+ * Records that the format is in use. Throws a 409 error if a node's version is too old for the format, or if an upgrade
+ * in progress could leave a node on such a version.
  */
 export async function useFormat(client: Client, format: keyof typeof storedFormats): Promise<void> {
   const release = storedFormats[format];
@@ -63,7 +69,7 @@ export async function useFormat(client: Client, format: keyof typeof storedForma
 
 /**
  * Returns the minimum release that supports all formats in use, or undefined if none is in use. The ConfigMap stores
- * each format's release, so this also works for formats that this release does not know.
+ * the minimum release with each format, so this works even for formats that were added by a newer Wherry.
  */
 export async function requiredRelease(client: Client): Promise<Requirement | undefined> {
   return requirementOf(await readRecord(client));

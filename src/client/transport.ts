@@ -10,8 +10,8 @@ export interface Transport {
    */
   send(call: ApiCall, signal?: AbortSignal): Promise<unknown>;
   /**
-   * Yields events until the server or `signal` ends the watch. Throws StatusError 410, at the start or later, if
-   * `resourceVersion` is too old. The caller must then list again.
+   * Yields events until the server closes the watch or `signal` is aborted. Throws a 410 StatusError if
+   * `resourceVersion` is too old, which can also happen mid-watch. The caller must then list again.
    */
   watch(call: WatchCall, signal: AbortSignal): AsyncIterable<TransportEvent>;
 }

@@ -68,7 +68,7 @@ export class WorkQueue {
     worker(key);
   }
 
-  /** Adds the key after `delayMs`. If the key is already delayed, the earlier time applies. */
+  /** Adds the key after `delayMs`. If the key is already scheduled, it is added once, at whichever time comes first. */
   addAfter(key: string, delayMs: number): void {
     if (this.#closed) return;
     if (delayMs <= 0) {

@@ -70,9 +70,9 @@ export interface FakeNodeOptions {
   readyAfterMs(pod: ObservedPod): number | undefined;
   /** Virtual milliseconds until a terminating pod is removed. Default: 500. */
   removeAfterMs?: number;
-  /** When and how the container exits after it became ready, or undefined if it keeps running. */
+  /** Returns the container's exit code and how long it runs after becoming ready, or undefined if it never exits. */
   exit?(pod: ObservedPod): { readonly afterMs: number; readonly code: number } | undefined;
-  /** Default: the node that the pod's affinity names, or node-1. */
+  /** The node to bind pods to. Defaults to the node in the pod's node affinity, or else "node-1". */
   readonly nodeName?: string;
   /** Nodes whose kubelet is unresponsive: their pods are neither started nor removed. */
   readonly unresponsiveNodes?: ReadonlySet<string>;

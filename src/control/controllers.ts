@@ -79,11 +79,11 @@ export interface ControllersOptions {
   readonly certificateAuthority?: CertificateAuthority | undefined;
   /** Issues the tokens that are stored in ServiceAccount token Secrets. See token_secrets.ts. */
   readonly issueSecretToken?: IssueSecretToken | undefined;
-  /** Whether the leader can reach the server on a node. See node_lifecycle.ts. */
+  /** Whether the leader can reach the Wherry server process on the given control-plane node. See node_lifecycle.ts. */
   readonly isServerReachable?: (nodeName: string) => boolean | undefined;
   /** Whether a node has joined the cluster and has not been removed from it. See node_lifecycle.ts. */
   readonly isMember?: (nodeName: string) => boolean;
-  /** Whether the agent on a node is connected. See node_lifecycle.ts. */
+  /** Whether the given agent (worker) node is connected. See node_lifecycle.ts. */
   readonly isAgentConnected?: (nodeName: string) => boolean | undefined;
   /** The name of the leader's node. See node_lifecycle.ts. */
   readonly leaderName?: string;
@@ -102,8 +102,8 @@ export interface ControllersOptions {
   /** Options for issuing the TLS certificates that Ingresses request. If absent, none are issued. */
   readonly certificates?: CertificateOptions;
   /**
-   * Options for the load balancer controller. If absent, Services get no load balancer addresses, and their ports are
-   * not recorded.
+   * Options for the load balancer controller, which assigns addresses to Services and records which Service owns each
+   * external port. If absent, the controller does not run.
    */
   readonly loadBalancer?: LoadBalancerOptions | undefined;
   /** The kinds that the API serves, including custom resources. Default: the built-in kinds. */
@@ -113,8 +113,9 @@ export interface ControllersOptions {
 }
 
 /**
- * Runs every controller on shared informers until `signal` is aborted, and resolves when all have stopped. With several
- * servers, only the leader may run controllers, so pass a client whose transport checks the Raft term on each write.
+ * Runs every controller on shared informers until `signal` is aborted, and resolves when all have stopped. In a cluster
+ * with several servers, only the Raft leader may run controllers. Pass a client that checks the Raft term on each
+ * write, so that a former leader's writes are rejected.
  */
 export async function startControllers(options: ControllersOptions, signal: AbortSignal): Promise<void> {
   const { client, clock, random, log } = options;

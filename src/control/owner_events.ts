@@ -16,9 +16,9 @@ export interface EnqueueOwnersOptions<Owner extends KubeObject, Owned extends Ku
 }
 
 /**
- * Registers event handlers that enqueue an owner when the owner or a related object changes. An object is related if
- * the owner controls it, controlled it before the change, or may adopt it. Returns the function that enqueues the
- * owners of one object.
+ * Registers event handlers that enqueue an owner when it changes, or when a related object changes. Related objects are
+ * its current dependents, those it has just lost, and orphans it may adopt. Returns a function that enqueues the owners
+ * of a given object.
  */
 export function enqueueOwners<Owner extends KubeObject, Owned extends KubeObject>(
   options: EnqueueOwnersOptions<Owner, Owned>,

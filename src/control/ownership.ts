@@ -47,7 +47,7 @@ export function controllerReference(owner: AnyObserved): OwnerReference {
   };
 }
 
-/** The result of claiming objects for an owner, as in Kubernetes' ControllerRefManager. Unrelated to volume claims. */
+/** The objects that an owner keeps, adopts and releases, as in Kubernetes' ControllerRefManager. */
 export interface Claims<T> {
   /** Controlled by the owner, and matching its selector. */
   readonly owned: readonly T[];
@@ -83,9 +83,9 @@ export function claim<T extends AnyObserved>(
 }
 
 /**
- * Performs the adoptions and releases in `claims`. Returns false if there was nothing to do. If it returns true, the
- * caller should stop, because the resulting watch events trigger another reconcile. The owner is read again before
- * adopting, because a stale cache may hide its deletion. `finalizer` is added on adoption and removed on release.
+ * Performs the planned adoptions and releases. Returns false if there was nothing to do. On true, the caller should end
+ * its reconcile, because the resulting watch events trigger a new one. Before adopting, this checks with the API server
+ * that the owner has not been deleted. `finalizer` is added on adoption and removed on release.
  */
 export async function enforceClaims<Owner extends KubeObject, T extends KubeObject>(
   client: Client,

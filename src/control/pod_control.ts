@@ -18,8 +18,8 @@ const maxNameLength = 63;
 
 /**
  * Creates and deletes the pods of a workload. Each write is tracked in `expectations` until the cache shows it, and is
- * reported as an event with Kubernetes' message. Pod names are generated here rather than by the API server. If a
- * create request gets no response, the pod can then be looked up by name instead of being created twice.
+ * reported as an event with Kubernetes' message. Pod names are generated here rather than by the API server, so that a
+ * pod can be looked up if its create request gets no response. This avoids creating it twice.
  */
 export class PodControl {
   readonly #client: Client;

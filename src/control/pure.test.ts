@@ -61,6 +61,7 @@ function replicaSet(
 }
 
 interface PodOptions {
+  /** The pod's node, or "" for an unscheduled pod. */
   readonly node?: string;
   readonly phase?: string;
   readonly readySecondsAgo?: number;
@@ -295,6 +296,7 @@ test("an owner adopts matching orphans, releases pods that no longer match, and 
   expect([names(claims.adopt), names(claims.owned), names(claims.release)]).toEqual([["free"], ["mine"], ["strayed"]]);
 });
 
+/** As in Kubernetes' garbage collector, a "solid" owner exists, and a "waiting" owner is in foreground deletion. */
 const collectionCases: readonly [
   states: Record<string, OwnerState>,
   dependents: boolean,

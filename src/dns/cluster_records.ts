@@ -20,7 +20,10 @@ export interface ClusterRecords {
   readonly services: readonly NamedService[];
   /** Host entries: the user-defined entries and the nodes' names. */
   readonly hosts?: readonly HostEntry[];
-  /** Rewrites of one exact name each. They apply in every zone, but a matching rewrite in `rules` takes precedence. */
+  /**
+   * Aliases that each map one exact name to another name. They apply in every zone, but a matching rewrite in `rules`
+   * takes precedence.
+   */
   readonly aliases?: readonly NameAlias[];
   readonly rules?: readonly RuleBlock[];
   /** Zones whose queries are forwarded to custom upstream servers instead of the host's DNS servers. */
@@ -37,7 +40,7 @@ export interface NameAlias {
   readonly target: string;
 }
 
-/** The `rewrite` and `template` directives of one server block, in their order. */
+/** The `rewrite` and `template` directives of one Corefile server block, in their order. */
 export interface RuleBlock {
   readonly zones: readonly string[];
   readonly directives: readonly Directive[];
@@ -61,12 +64,13 @@ export interface NamedService {
   /** The target of an ExternalName Service. */
   readonly alias?: string;
   /**
-   * Additional names for the Service in its namespace. If another Service already has such a name, that Service wins.
+   * Extra DNS names for the Service in its namespace, from an annotation. An extra name is ignored if it is the real
+   * name of another Service.
    */
   readonly otherNames?: readonly string[];
   /**
-   * For a Docker Compose service: the Compose networks whose members can resolve it by its unqualified name, such as
-   * "db" (see short_names.ts).
+   * The Docker Compose networks that the service has joined. Pods in these networks can resolve it by an unqualified
+   * name such as "db" (see short_names.ts). Set only for a Compose service.
    */
   readonly networks?: readonly string[];
   /** For a Compose service: its pods, whether ready or not. */
@@ -94,7 +98,8 @@ export interface EndpointGroup {
 export interface NamedEndpoint {
   readonly address: string;
   /**
-   * The pod's hostname, if the pod's `subdomain` is the Service's name. Other endpoints are named after their address.
+   * The pod's hostname. Set only if the pod's `subdomain` is the Service's name. An endpoint without a hostname is
+   * named after its address.
    */
   readonly hostname?: string;
 }

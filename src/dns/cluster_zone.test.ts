@@ -26,6 +26,7 @@ const records: ClusterRecords = {
       ports: [http, { name: "talk", protocol: "udp", port: 53 }],
       endpoints: [unnamedEndpoints],
     },
+    // The next three Services are headless, and "six" has an IPv6 cluster IP.
     { namespace: "default", name: "head", ports: [http], endpoints: [namedEndpoints] },
     { namespace: "default", name: "portless", ports: [], endpoints: [{ ...unnamedEndpoints, ports: [] }] },
     { namespace: "default", name: "nobody", ports: [http], endpoints: [] },
@@ -33,6 +34,10 @@ const records: ClusterRecords = {
   ],
 };
 
+/**
+ * Returns the formatted reply, without the namespace and cluster suffix. Returns "elsewhere" if the zone leaves the
+ * query to another resolver.
+ */
 function resolveName(name: string, type: RecordType = "A"): string {
   const zone = new ClusterZone(records, { networks: ["10.42.0.0/16", "10.43.0.0/16"], serial: 1 });
   const query = readQuery(queryOf(name, type));

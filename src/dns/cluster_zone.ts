@@ -29,7 +29,10 @@ export class ClusterZone {
   readonly #options: ZoneOptions;
   readonly #namespaces: ReadonlySet<string>;
   readonly #services = new Map<string, NamedService>();
-  /** The addresses for the additional names of Services, keyed by "NAME.NAMESPACE". */
+  /**
+   * A Service can have extra DNS names (`otherNames`), which come from an annotation. This maps each such
+   * "NAME.NAMESPACE" to its addresses.
+   */
   readonly #otherNames = new Map<string, string[]>();
   #reverse: ReadonlyMap<string, readonly string[]> | undefined;
 
@@ -50,7 +53,8 @@ export class ClusterZone {
   /** Answers a query from the cluster's records. Returns undefined if the name does not belong to the cluster. */
   answer(name: string, type: number): ZoneAnswer | undefined {
     const { domain } = this.#records;
-    // The cluster domain itself may be under .arpa, as home.arpa is (RFC 8375).
+    // Treat a name under .arpa as a reverse lookup only if it encodes an address, because the cluster domain itself may
+    // be under home.arpa (RFC 8375).
     const address = name.endsWith(".arpa") ? addressOfReverse(name) : undefined;
     if (address !== undefined) return this.#reverseAnswer(name, address, type);
     if (!isInZone(name, domain)) return undefined;
@@ -218,7 +222,8 @@ export class ClusterZone {
   }
 
   /**
-   * Maps a cluster IP to its Service's name, and an endpoint address to its endpoint names, with pod hostnames first.
+   * Builds the table for PTR queries. A cluster IP maps to its Service's name. An endpoint address maps to all of its
+   * DNS names, and names based on a pod's hostname come first.
    */
   #reverseNames(): ReadonlyMap<string, readonly string[]> {
     const namesByAddress = new Map<string, string[]>();

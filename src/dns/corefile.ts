@@ -98,7 +98,8 @@ function serverBlockRecords(server: Directive): Partial<StaticRecords> {
 function blockRecords(block: readonly Directive[], zones: readonly string[]): StaticRecords {
   const directives = block.filter(({ words }) => words[0] === "rewrite" || words[0] === "template");
   const records = block.map((directive) => readOrReport(directive, () => directiveRecords(directive, zones)));
-  // Record a block even if it has no rules, so that the rules of a parent zone do not apply to the block's zones.
+  // Add an entry for the block even if it has no rewrites or templates. The empty entry stops its zones from inheriting
+  // a parent zone's rules.
   const rules = directives.length > 0 || zones.some((zone) => zone !== ".") ? [{ zones, directives }] : [];
   return { ...mergeRecords(records), rules };
 }

@@ -84,7 +84,9 @@ export class CustomRules {
     return { name: rewritten.name, reply, restoreReply: (found) => restoreReply(found, rewritten, name) };
   }
 
-  /** True if a template has records for the name, so that a query for another type must not get NXDOMAIN. */
+  /**
+   * True if a template has records of any type for the name. The name then exists, so no query for it may get NXDOMAIN.
+   */
   defines(name: string): boolean {
     return this.#rulesFor(name)?.templates.some((template) => template.defines(name)) ?? false;
   }
@@ -98,6 +100,7 @@ interface RewriteResult {
   readonly responseRewrites: readonly ResponseRewrite[];
 }
 
+/** Applies the rules to `name`. Returns undefined if none matches, or "invalid" if a rule produces an invalid name. */
 function rewrite(rules: readonly RewriteRule[], name: string): RewriteResult | "invalid" | undefined {
   let current = qualified(name);
   let responseRewrites: ResponseRewrite[] | undefined;
@@ -128,11 +131,12 @@ function restoreReply(reply: Reply, { name: rewrittenName, responseRewrites }: R
   const restore = (record: ResourceRecord, isAnswer: boolean): ResourceRecord => {
     const mapped = mapName(record.name);
     // Always restore the original name in answers, because glibc discards an answer that has the rewritten name.
-    // CoreDNS does this only if there is an answer rule.
+    // CoreDNS does this only if the rewrite has an `answer` option.
     const name = isAnswer && mapped === rewrittenName ? original : mapped;
     if ("target" in record) return { ...record, name, target: mapValue(record.target) };
     if (record.type === "SOA") return { ...record, name, server: mapValue(record.server) };
     if (record.type !== "other") return { ...record, name };
+    // For the remaining record types, such as MX, rewrite only the first domain name in the record's data.
     return { ...record, name, names: record.names.map((value, at) => (at === 0 ? mapValue(value) : value)) };
   };
   return {

@@ -33,7 +33,7 @@ export function parseDirectives(text: string): { directives: Directive[]; proble
     if (quoted !== undefined) words.push(quoted.replaceAll('\\"', '"'));
     else if (word === "\n") endLine();
     else if (word === "{" && openBlocks.length < maxDepth) {
-      // A server block's brace may be on a line of its own.
+      // The brace may be on a line of its own. The block then belongs to the directive on the previous line.
       const previous = openBlocks.at(-1)?.at(-1);
       if (words.length === 0 && previous?.block.length === 0) words = [...(openBlocks.at(-1)?.pop()?.words ?? [])];
       const block: Directive[] = [];

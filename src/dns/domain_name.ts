@@ -53,4 +53,5 @@ export function qualified(name: string): string {
   return lower.endsWith(".") ? lower : `${lower}.`;
 }
 
+/** Returns the name in lower case, without a trailing dot. */
 export const unqualified = (name: string): string => qualified(name).slice(0, -1);

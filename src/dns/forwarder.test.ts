@@ -6,6 +6,7 @@ import { queryOf } from "./dns.test_support.ts";
 import { Forwarder } from "./forwarder.ts";
 import { readQuery } from "./message.ts";
 
+/** How a fake server behaves. "refuses" refuses the connection, and "fails" responds with SERVFAIL. */
 type Behaviour = "answers" | "silent" | "refuses" | "fails" | "truncates";
 const servers = ["192.0.2.1:53", "192.0.2.2:53"];
 const [first = "", second = ""] = servers;
@@ -40,7 +41,11 @@ describe("Forwarder", () => {
     forwarder = new Forwarder({ exchange, clock, random: new SeededRandom(1) });
   });
 
-  /** Sends the query from `clients` clients at once, and returns which server responded and after how long. */
+  /**
+   * Sends the query from `clients` clients at once. Returns the responding server's number and the elapsed ms, such as
+   * "2 after 410". On failure, the response code replaces the number, and "code undefined" means that there was no
+   * response.
+   */
   async function resolveName(name = "a.example", clients = 1): Promise<string> {
     const query = readQuery(queryOf(name, "A"));
     if (query === undefined || "code" in query) throw new Error("the query cannot be read");

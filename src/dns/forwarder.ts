@@ -40,13 +40,13 @@ const retryDelayMs = 400;
  */
 const timeoutMs = 3000;
 /**
- * The shorter timeout that applies while no upstream server is reachable. A response that arrives after this timeout
- * still resets `#isOffline`.
+ * The shorter timeout that applies while no upstream server is reachable (`#isOffline`). The query continues in the
+ * background, so a late response still ends the offline state.
  */
 const offlineTimeoutMs = 300;
 /** The maximum number of concurrent queries, each of which holds a few sockets. Further queries fail immediately. */
 const maxQueriesInFlight = 256;
-/** How long an unresponsive server stays at the end of the order in which servers are tried. */
+/** For how long an unresponsive server is tried last. */
 const unresponsiveMs = 10_000;
 
 /**

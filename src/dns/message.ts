@@ -38,8 +38,8 @@ export type ResourceRecord = { readonly name: string; readonly ttl: number } & (
   | { readonly type: "TXT"; readonly text: string }
   | { readonly type: "SRV"; readonly weight: number; readonly port: number; readonly target: string }
   | { readonly type: "SOA"; readonly server: string; readonly mailbox: string; readonly serial: number }
-  // Any other type, identified by its code. The record's data is the bytes in `before`, then the domain names in
-  // `names`, then the bytes in `after`.
+  // Any other type, identified by its code. The record's data (RDATA) is split around the domain names that it
+  // contains: `before` and `after` are the raw bytes on either side of `names`.
   | {
       readonly type: "other";
       readonly code: number;
@@ -252,7 +252,7 @@ export function writeErrorReply(bytes: Uint8Array, code: ResponseCode): Uint8Arr
 }
 
 /**
- * Builds the EDNS OPT record, which ends a message. `wantsSignatures` is the DO bit, which a response copies from the
+ * Builds the EDNS OPT record, which ends a message. `dnssecOk` is the DO bit, which a response copies from the
  * query (RFC 3225).
  */
 export function optRecord(code: number, wantsSignatures = false): Uint8Array {
@@ -340,7 +340,7 @@ class Writer {
         this.#uint16(0);
         this.#uint16(record.weight);
         this.#uint16(record.port);
-        // Some clients cannot read a compressed name here (RFC 2782).
+        // Write the target uncompressed, because some clients cannot read a compressed name here (RFC 2782).
         this.#writeName(record.target, false);
         break;
       case "other":
@@ -366,7 +366,7 @@ class Writer {
     }
     const labels = labelsOf(name);
     if (labels === undefined) throw new InvalidName();
-    // A name with escapes is rare, and is written in full.
+    // Names with backslash escapes are rare, so they are not compressed.
     const isPlain = !name.includes("\\");
     let suffix = name;
     for (const label of labels) {

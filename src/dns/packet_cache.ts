@@ -9,7 +9,8 @@ interface Entry {
 }
 
 /**
- * The size of the message ID at the start of a message. Repeated queries, and their replies, differ only in this ID.
+ * The size of the ID at the start of a DNS message. The cache ignores the ID, because it changes each time a query is
+ * repeated.
  */
 const identifierBytes = 2;
 const maxQueryBytes = 300;

@@ -94,6 +94,7 @@ describe("the resolver", () => {
       ports: [],
       endpoints: [],
     });
+    // A Compose network with the prefix "shared:" spans namespaces.
     const proxy = composeService("edge", "proxy", 1, "shared:front");
     const otherServices = [
       composeService("shop", "app", 2, "shared:front", "shop_default"),
@@ -102,6 +103,7 @@ describe("the resolver", () => {
     ];
     const useServices = (services: NamedService[]) =>
       resolver.setRecords({ ...records, namespaces: ["edge", "shop", "staging"], services }, []);
+    // Sends a query from the pod at 10.42.0.`lastOctet`. Returns the resolved address, or "SOA" for a negative answer.
     const resolveFromHost = async (name: string, host: number) => {
       const reply = Promise.resolve(resolver.answer(queryOf(name, "A"), "udp", `10.42.0.${host}`));
       return formatReply((await clock.complete(reply, 5000)) ?? new Uint8Array())
@@ -318,7 +320,8 @@ describe("the resolver", () => {
     expect(replyToModified(setByte(12, 0xff))).toBe("FORMERR");
     // The CHAOS class, which is used for version queries.
     expect(replyToModified((bytes) => setByte(bytes.length - 1, 3)(bytes))).toBe("REFUSED");
-    // An unknown EDNS version gets BADVERS (16), whose upper bits are in the OPT record.
+    // An unknown EDNS version gets BADVERS (16). This prints as NOERROR, because the header holds only the low four
+    // bits of the code. The upper bits are in the OPT record.
     expect(replyToModified((bytes) => setByte(bytes.length - 5, 1)(bytes), 1232)).toBe("NOERROR, +OPT");
   });
 

@@ -66,7 +66,7 @@ export class Resolver {
   setRecords(records: ClusterRecords, networks: readonly string[]): void {
     this.#packetCache.clear();
     const forwards = JSON.stringify(records.forwards ?? []);
-    // The upstream servers have changed, and may give different answers.
+    // Drop cached replies if the upstream servers have changed, because the new servers may answer differently.
     if (forwards !== this.#forwardsJson) this.#cache.clear();
     this.#forwardsJson = forwards;
     const rulesSource = JSON.stringify([records.rules, records.aliases]);
@@ -80,10 +80,11 @@ export class Resolver {
 
   /**
    * Responds to a query, synchronously if possible. Returns undefined if the message is not a query. Send a synchronous
-   * result before the next call, which may modify its buffer. The caller may reuse `message`.
+   * reply immediately, because the next call may overwrite its buffer. The caller may reuse `message`.
    */
   answer(message: Uint8Array, transport: "udp" | "tcp", client?: string): Uint8Array | Promise<Uint8Array> | undefined {
-    // Replies for Compose short names depend on the client, so they must bypass the cache.
+    // Handle Docker Compose short names such as "db" first. Their replies depend on the client, so they must bypass the
+    // cache.
     const shortNameReply =
       client === undefined || this.#shortNames?.isEmpty ? undefined : this.#answerShortName(message, client);
     if (shortNameReply !== undefined) return shortNameReply;
@@ -154,6 +155,7 @@ export class Resolver {
     const answers = reply?.code === responseCode.NOERROR ? (reply.answers ?? []) : [];
     const addresses = answers.flatMap((record) => {
       if (record.type === "A") return record.address;
+      // Upstream records are not decoded. They have the type "other", and `before` holds their raw data.
       const isAddress = record.type === "other" && record.code === recordType.A && record.before.length === 4;
       return isAddress ? Array.from(record.before).join(".") : [];
     });
@@ -209,7 +211,7 @@ export class Resolver {
     if (ruleResult === undefined) return this.#resolveRecords(query, name, undefined, depth);
     if (ruleResult.reply !== undefined)
       return andThen(this.#followCname(query, ruleResult.reply, depth), ruleResult.restoreReply);
-    // As in CoreDNS, a rewritten query stays in its server block and goes to that block's upstream servers.
+    // As in CoreDNS, a rewritten query goes to the upstream servers of the Corefile block that rewrote it.
     const servers =
       this.#staticZone?.zoneOf(name) === "." ? [] : this.#upstreams(this.#staticZone?.serversOf(name) ?? []);
     return andThen(

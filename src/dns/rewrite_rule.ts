@@ -6,7 +6,10 @@ import type { PatternCompiler } from "./name_pattern.ts";
 /** Rewrites a name. Returns undefined if the name does not match. */
 type NameMap = (name: string) => string | undefined;
 
-/** Changes the records of a response: their owner names, or the names in their data. */
+/**
+ * A rewrite of the records in a response. The part "name" is a record's own name, and "value" is a domain name in its
+ * data, such as a CNAME target.
+ */
 export interface ResponseRewrite {
   readonly part: "name" | "value";
   readonly map: NameMap;
@@ -82,6 +85,10 @@ function regexMap(source: string, replacement: string, patterns: PatternCompiler
   };
 }
 
+/**
+ * Parses the `answer` options. `isAuto` is set by "answer auto", which undoes the query's rewrite in the response.
+ * `explicit` has the "answer name" and "answer value" rewrites.
+ */
 function parseAnswerRules(words: readonly string[], patterns: PatternCompiler) {
   const explicit: ResponseRewrite[] = [];
   let isAuto = false;

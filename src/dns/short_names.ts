@@ -1,13 +1,16 @@
 /**
  * Resolves unqualified names such as "db" in Docker Compose networks. The answer depends on the client. As with
  * Docker's DNS server:
- * - The names resolve without the search list, which nginx and HAProxy ignore.
+ * - The names resolve without resolv.conf's search list, which nginx and HAProxy ignore.
  * - They work across projects that share a network.
  * - Pod hostnames resolve too.
  */
 import type { ClusterRecords, NamedService } from "./cluster_records.ts";
 
-/** Marks a network that is shared across namespaces, because it is external or has an explicit name. */
+/**
+ * The prefix of a network that is shared across namespaces. A network is shared if the Compose file declares it as
+ * external or gives it an explicit name.
+ */
 const sharedPrefix = "shared:";
 const withoutSharedPrefix = (network: string) =>
   network.startsWith(sharedPrefix) ? network.slice(sharedPrefix.length) : network;
@@ -59,8 +62,8 @@ export class ShortNames {
   }
 
   /**
-   * Returns the addresses of `name` for the pod whose IP address is `client`. `name` may end with the first domain of
-   * the pod's search list.
+   * Returns the addresses of `name`, as seen by the pod whose IP address is `client`. `name` may include the pod's
+   * first search domain, as in "db.shop.svc.cluster.local".
    */
   find(name: string, client: string): string[] {
     const clientService = this.#clients.get(client);

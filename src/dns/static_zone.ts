@@ -4,7 +4,7 @@ import type { ServerAddress } from "./forwarder.ts";
 import { type Reply, type ResourceRecord, responseCode, typeCode } from "./message.ts";
 import { reverseName } from "./reverse_name.ts";
 
-/** The TTL of host entries, in seconds. They rarely change, but a user should not have to wait long to test an edit. */
+/** The TTL of host entries, in seconds. It is short so that a user's edit takes effect soon. */
 const ttl = 30;
 
 /** Configured host entries and forwarded zones. */
@@ -30,8 +30,8 @@ export class StaticZone {
   /** Returns undefined if no host entry has this name. */
   answer(name: string, type: number): Reply | undefined {
     const records = this.#records.get(name);
-    // If the name has no record of this type, answer NOERROR. Forwarding could return an address that contradicts the
-    // entry.
+    // If the name has no record of this type, return an empty NOERROR instead of forwarding the query. An upstream
+    // answer could contradict the host entry.
     return records && { code: responseCode.NOERROR, answers: records.filter((one) => typeCode(one) === type) };
   }
 

@@ -17,7 +17,10 @@ import {
 } from "./message.ts";
 
 export interface UpstreamReply {
-  /** The message without its additional section, which is hop-by-hop or optional. */
+  /**
+   * The message without its additional section. Those records are dropped because they are optional or, like OPT, apply
+   * only to one hop.
+   */
   readonly bytes: Uint8Array;
   readonly code: number;
   readonly questionEnd: number;
@@ -34,7 +37,7 @@ export interface UpstreamReply {
 const defaultNegativeTtlSeconds = 5;
 /**
  * The maximum time to cache a negative response, so that a new record is found soon. Matches CoreDNS's default, and is
- * below the three hours that RFC 2308, 5 advises.
+ * below the three hours that section 5 of RFC 2308 advises.
  */
 const maxNegativeTtlSeconds = 1800;
 
@@ -55,7 +58,8 @@ export function readUpstreamReply(bytes: Uint8Array): UpstreamReply | undefined 
   for (let index = 0; index < answerCount + uint16(bytes, 8); index++) {
     const fieldsOffset = skipName(bytes, end);
     if (fieldsOffset === undefined || fieldsOffset + 10 + uint16(bytes, fieldsOffset + 8) > bytes.length) {
-      // Some servers truncate at a byte count and leave the record counts as they were.
+      // Tolerate an incomplete record in a truncated response. Some servers cut the message at a byte limit without
+      // updating the record counts.
       if (isTruncated) break;
       return undefined;
     }
@@ -70,7 +74,8 @@ export function readUpstreamReply(bytes: Uint8Array): UpstreamReply | undefined 
   }
   const isAnswer = code === responseCode.NOERROR && answerCount > 0;
   const isNegative = !isAnswer && (code === responseCode.NOERROR || code === responseCode.NXDOMAIN);
-  // A response with both answers and an SOA record is a CNAME chain that ends without a record of the requested type.
+  // If there is an SOA record, apply the negative TTL even if there are answers. Such a response is a CNAME chain whose
+  // last name has no record of the requested type.
   const limitSeconds = negativeTtlSeconds ?? (isAnswer ? ttlSeconds : defaultNegativeTtlSeconds);
   const trimmed = new Uint8Array(bytes.subarray(0, end));
   const authorityCount = ttlOffsets.length - answerEnds.length;
@@ -89,7 +94,8 @@ export function readUpstreamReply(bytes: Uint8Array): UpstreamReply | undefined 
 export const hasTruncatedBit = (message: Uint8Array): boolean => (byteAt(message, 2) & 0x02) !== 0;
 
 /**
- * Returns true if the reply has an error code that servers without EDNS support return for EDNS queries (RFC 6891, 7).
+ * Returns true if the reply suggests that the server does not support EDNS. Such servers return FORMERR or NOTIMP (RFC
+ * 6891, 7).
  */
 export function mayLackEdns(reply: Uint8Array): boolean {
   const code = byteAt(reply, 3) & 15;
@@ -142,7 +148,10 @@ const nameLayouts: ReadonlyMap<number, readonly [offset: number, count: number]>
   [recordType.SRV, [6, 1]],
 ] as (readonly [number, readonly [number, number]])[]);
 
-/** Decodes the response into records, so that they can be sent in reply to a different question. */
+/**
+ * Decodes the response into records, so that they can be reused in another reply, for example after a CNAME or a
+ * rewrite.
+ */
 export function decodeUpstreamReply(reply: UpstreamReply, ageSeconds: number): Reply {
   const { bytes, code, answerEnds, ttlOffsets, isTruncated } = reply;
   const failure = { code: responseCode.SERVFAIL, isForwarded: true };

@@ -73,7 +73,8 @@ describe("properties", () => {
         const original = responseTo(query.bytes, answers, authorities);
         const expected = decode(original);
         const reencoded = writeReply(query, decodeUpstreamReply(parseReply(original), 0), 65_535);
-        // Reading our own output covers compression pointers, which dns-packet does not write.
+        // The second output is built from Wherry's own encoding. This tests the parsing of compression pointers, which
+        // Wherry writes and dns-packet does not.
         for (const output of [
           encodeForwardedReply(query, parseReply(original), 0, maxBytes),
           writeReply(query, decodeUpstreamReply(parseReply(reencoded), 0), maxBytes),
@@ -91,6 +92,7 @@ describe("properties", () => {
   });
 
   test("any name of up to 255 bytes round-trips, and a longer name is rejected", () => {
+    // Favour special bytes: dot, backslash, zero and the pointer marker. Omit A to Z, because case is not preserved.
     const byte = fc.oneof(fc.constantFrom(0x2e, 0x5c, 0, 0xc0), fc.nat(255)).filter((code) => code < 65 || code > 90);
     const labels = fc.array(fc.array(byte, { minLength: 1, maxLength: 63, size: "max" }), { maxLength: 9 });
     fc.assert(
@@ -111,6 +113,7 @@ describe("properties", () => {
 
   test("corrupt queries and upstream responses never produce a malformed or oversized reply", async () => {
     const edit = fc.tuple(fc.nat(400), fc.oneof(fc.constantFrom(0, 1, 12, 0x3f, 0xc0, 0xff), fc.nat(255)));
+    // Damage consists of byte edits (offset and new value), and an optional length to truncate the message to.
     const damage = fc.tuple(fc.array(edit, { maxLength: 4 }), fc.option(fc.nat(400), { freq: 2 }));
     const applyDamage = (message: Uint8Array, [edits, length]: [[number, number][], number | null]) => {
       const copy = new Uint8Array(message);
@@ -139,11 +142,13 @@ describe("properties", () => {
           for (const query of [applyDamage(valid, queryDamage), valid, valid]) {
             const reply = await resolver.answer(query, protocol);
             if (reply === undefined) {
+              // A query gets no reply only if its header is incomplete or has the response bit set.
               expect(query.length < 12 || (query[2] ?? 0) >= 0x80).toBe(true);
               continue;
             }
             expect([...reply.subarray(0, 2)]).toEqual([...query.subarray(0, 2)]);
             expect(reply.length).toBeLessThanOrEqual(protocol === "udp" ? 1232 : 65_535);
+            // Byte 5 counts the questions, and byte 11 the additional records. Parsing strips the 11-byte OPT record.
             if (reply[5] === 1) expect(parseReply(reply).bytes.length + 11 * (reply[11] ?? 0)).toBe(reply.length);
           }
         },

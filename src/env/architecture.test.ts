@@ -22,7 +22,7 @@ test("the ELF header gives the architecture of an executable", () => {
 test("returns no architecture for scripts, truncated files and unsupported executables", () => {
   const arm64 = pauseProgram("arm64");
   const script = Buffer.from("#!/bin/sh\necho this is a script\n");
-  // The edits to the ELF header make it 32-bit, big-endian and RISC-V.
+  // The last three files have one ELF header byte changed, to mark them as 32-bit, big-endian and RISC-V respectively.
   for (const file of [script, arm64.subarray(0, 19), arm64.with(4, 1), arm64.with(5, 2), arm64.with(18, 243)])
     expect(executableArchitecture(file)).toBeUndefined();
 });

@@ -30,8 +30,8 @@ export function parseArchitecture(name: string): Architecture | undefined {
 }
 
 /**
- * Returns the architecture of this process. Throws on an unsupported architecture, because its kernel constants are
- * unknown.
+ * Returns the architecture of this process. Throws if the architecture is unsupported, because Wherry has no kernel
+ * constants for it.
  */
 export function processArchitecture(): Architecture {
   const architecture = parseArchitecture(process.arch);

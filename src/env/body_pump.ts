@@ -1,7 +1,7 @@
 /**
  * Lets a server write a streamed body by calling the stream's producer function (its "pump") directly, instead of
- * reading the ReadableStream. Each read allocates several promises, which would account for a third of the CPU time of
- * a watch event.
+ * reading the ReadableStream. This saves the promises that each read allocates, which would take a third of the CPU
+ * time needed to send a watch event.
  */
 
 /** Accepts a chunk. If it returns a promise, the next chunk must not be produced before that promise resolves. */
@@ -13,7 +13,10 @@ export type BodyPump = (write: ChunkWriter) => Promise<void>;
 /** Maps each stream to its pump, until the pump starts. */
 const pumps = new WeakMap<ReadableStream<Uint8Array>, BodyPump>();
 
-/** A stream that runs `pump` no faster than it is read. After `cancel` is called, the pump must not write. */
+/**
+ * Creates a stream whose chunks come from `pump`. After each chunk, the pump waits for the next read. If the stream is
+ * cancelled, `onCancel` is called, and the pump must stop writing.
+ */
 export function pumpedStream(pump: BodyPump, cancel: () => void): ReadableStream<Uint8Array> {
   let isCancelled = false;
   let demand: PromiseWithResolvers<void> | undefined;
@@ -45,8 +48,8 @@ export function pumpedStream(pump: BodyPump, cancel: () => void): ReadableStream
 }
 
 /**
- * Passes every chunk of `body` to `write`, using the body's pump directly if it has one. `cancel` resolves `done`
- * without waiting for the body's source.
+ * Passes every chunk of `body` to `write`, using the body's pump directly if it has one. Calling the returned `cancel`
+ * resolves `done` at once, even if the body's producer has not stopped yet.
  */
 export function pipeBody(
   body: ReadableStream<Uint8Array>,

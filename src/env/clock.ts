@@ -40,7 +40,8 @@ export function sleep(clock: Clock, delayMs: number, signal?: AbortSignal): Prom
  */
 export function untilNextTickMs(clock: Clock, intervalMs: number): number {
   const leftMs = intervalMs - (clock.monotonicMs() % intervalMs);
-  // If the timer fired slightly early, count it as this tick and wait for the next one.
+  // If the next tick is almost due, the caller's timer for that tick fired slightly early, so skip to the following
+  // tick.
   return leftMs < intervalMs / 100 ? leftMs + intervalMs : leftMs;
 }
 

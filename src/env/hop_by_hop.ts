@@ -23,7 +23,7 @@ export function removeHopByHopHeaders(headers: Headers): void {
   for (const name of [...hopByHopHeaders, ...connectionOptions]) if (/^[\w-]+$/.test(name)) headers.delete(name);
 }
 
-/** Copies data in both directions until both have ended or one fails. */
+/** Copies data in both directions, until both connections reach end of input or either connection fails. */
 export async function splice(client: RawConnection, server: RawConnection): Promise<void> {
   const copy = async (from: RawConnection, to: RawConnection) => {
     try {

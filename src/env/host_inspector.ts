@@ -25,15 +25,17 @@ export interface HostDiagnostics {
    * systemd.
    */
   readonly dockerSetsGogc?: boolean | undefined;
+  /** The highest number of inotify instances that any user has open, and the per-user limit. */
   readonly inotify: { readonly used: number; readonly limit: number } | undefined;
   /** Whether each systemd unit starts at boot. Undefined without systemd. */
   readonly units: Readonly<Record<"wherry" | "docker", "enabled" | "disabled" | "absent">> | undefined;
+  /** The ports on which processes of this host are listening. */
   readonly listening: readonly Listener[];
   /** The CIDRs in the host's routing table, except for the default route and Wherry's own routes. */
   readonly routes: readonly string[];
   /** Required commands that are not installed. */
   readonly missingPrograms: readonly string[];
-  /** Whether git is installed. It is needed only for Git sources. */
+  /** Whether git is installed. It is needed only for deploying from Git repositories. */
   readonly hasGit?: boolean;
   /** Whether Docker's buildx plugin is installed. It is needed only for building images. */
   readonly hasBuildx?: boolean;

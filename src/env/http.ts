@@ -25,6 +25,7 @@ export interface WebSocketConnection {
   close(code: number, reason?: string): void;
 }
 
+/** A handler returns this to accept a WebSocket upgrade. */
 export interface WebSocketAccept {
   /** The subprotocol to select. It must be one that the client offered. */
   readonly protocol: string;
@@ -44,7 +45,10 @@ export interface RawConnection {
   close(): void;
 }
 
-/** Accepts an upgrade to a protocol other than WebSocket, or an upgrade that a proxied backend has accepted. */
+/**
+ * A handler returns this to accept an upgrade and take over the raw connection. It is used for protocols other than
+ * WebSocket, and for proxying an upgraded connection to a backend.
+ */
 export interface ProtocolSwitch {
   /** The headers of the 101 response, including Upgrade and Connection. */
   readonly switchTo: Headers;
@@ -56,9 +60,10 @@ export interface ProtocolSwitch {
 const valueSeparator = "\u001f";
 
 /**
- * Joins the values of a repeated header for storage in Headers. Headers itself would join them with commas, which a
- * value may contain (a group such as "cn=ops,o=example"). Clients send the result as separate headers, and servers pass
- * repeated `Impersonate-` headers to the handler in this form.
+ * Joins the values of a repeated header with `valueSeparator`, for storage in Headers. Headers itself would join them
+ * with commas, which is ambiguous for a value such as "cn=ops,o=example". Wherry's HTTP clients split the result and
+ * send one header line per value. Its HTTP servers pass repeated `Impersonate-` headers to the handler in the joined
+ * form.
  */
 export function joinHeaderValues(values: readonly string[]): string {
   return values.join(valueSeparator);
@@ -167,11 +172,12 @@ export interface ClientInit extends RequestInit {
    * outbound.ts). A Wherry server uses the host's HTTP proxy only for such requests.
    */
   readonly isOutside?: boolean | undefined;
-  /** Overrides the default limits of a request with `isOutside`. */
+  /** Overrides the default limits. Applies only if `isExternal` is set. */
   readonly limits?: Partial<OutboundLimits>;
   /**
-   * For a request with `isOutside`: fails it with the code EFORBIDDEN if the host has such an address. The connection
-   * uses the addresses that were checked, unless it goes through a proxy.
+   * Checks each IP address that the hostname resolves to. If any address is forbidden, the request fails with the code
+   * EFORBIDDEN. Otherwise the client connects to one of the checked addresses, unless it uses a proxy. Applies only if
+   * `isExternal` is set.
    */
   readonly isForbiddenAddress?: (address: string) => boolean;
 }
@@ -233,7 +239,7 @@ export interface RelayedResponse {
   readonly switched?: RawConnection;
 }
 
-/** The HTTP client of reverse proxies. */
+/** The HTTP client that reverse proxies use to forward requests. */
 export interface HttpRelay {
   /**
    * Sends the request. Throws with a Go-style message, such as "dial tcp 10.42.0.7:80: connect: connection refused".

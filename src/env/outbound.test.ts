@@ -12,7 +12,10 @@ const responseWith = (code: number, headers: Record<string, string> = {}) =>
 const refusedError = new OutboundError("refused", "ECONNREFUSED", "unsent");
 const resetError = new OutboundError("reset", "ECONNRESET", "interrupted");
 
-/** Sends a request to a fake server that responds to each attempt with the next of `steps`, and then with 200. */
+/**
+ * Sends a request through a fake transport. Each attempt gets the next entry of `outcomes`, or status 200 if none is
+ * left. The returned `result` is the final status code or error message.
+ */
 async function call(steps: Step[], init: ClientInit = {}) {
   const clock = new VirtualClock();
   const sent: { url: string; atMs: number; init: ClientInit }[] = [];

@@ -102,7 +102,7 @@ export function outboundClient(options: OutboundOptions): HttpClient {
         throw error;
       } finally {
         deadline.cancel();
-        // Detaches the call from the caller's signal, which may live much longer.
+        // Aborting the finished call removes its listener from the caller's signal, which may live much longer.
         if (!isStreaming) abort.abort();
       }
     },
@@ -181,7 +181,8 @@ async function bufferResponse(response: Response, host: string, maxBytes: number
   if (response.body === null) return response;
   const chunks: Uint8Array[] = [];
   let bytes = 0;
-  // Object stores return a compressed file as it was uploaded, even if the client did not ask for compression.
+  // Decompress gzip even though it was not requested, because object stores return a compressed file as it was
+  // uploaded.
   const isGzip = response.headers.get("content-encoding") === "gzip";
   const body = isGzip ? response.body.pipeThrough(new DecompressionStream("gzip")) : response.body;
   for await (const chunk of bodyChunks(body)) {

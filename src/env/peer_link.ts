@@ -32,11 +32,11 @@ export interface PeerLinkOptions {
   /** This member's key and self-signed certificate, from Pki.createPeerIdentity. */
   readonly identity: KeyPair;
   /**
-   * Returns the cluster ID, which is sent in the hello message. A peer with a different ID is rejected and logged. A
-   * member that is still joining returns undefined, and accepts peers of any cluster.
+   * Returns the cluster ID, which is sent to each peer in the handshake. A peer with a different ID is rejected and
+   * logged. A member that is still joining returns undefined, and accepts peers of any cluster.
    */
   readonly clusterId: () => bigint | undefined;
-  /** The version, such as "0.1.0". It is sent in the hello message and appears in the peer's status(). */
+  /** This member's Wherry version, such as "0.1.0". It is sent in the handshake and appears in the peer's status(). */
   readonly build?: string;
 }
 
@@ -95,12 +95,13 @@ export interface PeerStatus {
   /** Whether the last dial reached the peer, but the peer did not admit this member. */
   readonly refuses: boolean;
   /**
-   * Set if the peer has just rejected this member because another process with the same key is connected to the peer.
+   * Set if another process is already connected to the peer using this member's key, so the peer has just rejected this
+   * member.
    */
   readonly hasOurKey?: true;
   /**
-   * Set if this member rejected a second process that used the peer's key: that process's address, and the time since
-   * the last rejection.
+   * Set if this member rejected a clone of the peer, meaning a second process with the peer's key. Holds the clone's
+   * address and the time since the last rejection.
    */
   readonly clone?: { readonly address: string; readonly agoMs: number };
   /** The peer's address: the dialled address, or the source address of an incoming connection. */

@@ -6,6 +6,7 @@ export interface KeyPair {
   readonly privateKeyPem: string;
 }
 
+/** The contents of a certificate to issue. This is not a PKCS#10 signing request. */
 export interface CertificateRequest {
   readonly commonName: string;
   /** The subject's organisations, which Kubernetes treats as the user's groups. */
@@ -43,7 +44,10 @@ export interface RequestedNames {
   readonly otherNames: readonly string[];
 }
 
-/** A new private key (PKCS#8), and a DER-encoded PKCS#10 request that contains only its public key. */
+/**
+ * A new private key (PKCS#8) and the `stubPKCS10Request` of a PodCertificateRequest. The stub is a DER-encoded signing
+ * request that contains only the public key.
+ */
 export interface StubRequest {
   readonly privateKeyPem: string;
   readonly requestBase64: string;
@@ -59,8 +63,8 @@ export interface SigningOptions {
 /** Certificate operations. Keys are ECDSA P-256. The simulator has its own implementation. */
 export interface Pki {
   /**
-   * Creates a CA. Its notBefore is far in the past, so that it stays valid if the host's clock was ahead and is
-   * corrected later.
+   * Creates a CA. Its notBefore is far in the past, so that the certificate stays valid if the host's clock is later
+   * set back.
    */
   createCa(commonName: string, validDays: number): Promise<KeyPair>;
   issue(ca: KeyPair, request: CertificateRequest): Promise<KeyPair>;
@@ -70,10 +74,16 @@ export interface Pki {
   publicKeyOf(privateKeyPem: string): Promise<string>;
   /** Issues a PEM certificate for an existing public key. Throws if the key cannot be parsed. */
   issueForKey(ca: KeyPair, publicKeyPem: string, request: CertificateRequest): Promise<string>;
-  /** Creates a member's peer certificate. It is self-signed and valid from 1970 to 9999, so clocks do not matter. */
+  /**
+   * Creates the key and certificate that identify a cluster member to its peers. The certificate is self-signed and
+   * valid from 1970 to 9999, so clocks do not matter.
+   */
   createPeerIdentity(commonName: string): Promise<PeerIdentity>;
   inspect(certificatePem: string): Promise<CertificateInfo>;
-  /** Creates a key and a certificate signing request for these names, for an external CA. Both are PEM. */
+  /**
+   * Creates a key and a certificate signing request for `dnsNames`, to be signed by an external CA. The key and the
+   * request are PEM-encoded.
+   */
   createRequest(dnsNames: readonly string[]): Promise<{ readonly requestPem: string; readonly privateKeyPem: string }>;
   /**
    * Creates the key and stub request for a PodCertificateRequest. `keyType` is the key type of a `podCertificate`

@@ -1,4 +1,4 @@
-/** The nginx variables that the forward authentication annotations may contain: "$name" or "${name}". */
+/** Expands the nginx variables ("$name" or "${name}") in forward-authentication annotations such as auth-url. */
 
 const names = [
   "args",

@@ -1,4 +1,4 @@
-/** Pure functions that classify the host of an ExternalName Service or of a URL in an annotation. */
+/** Classifies a backend host, which comes from an ExternalName Service or from a URL in an annotation. Does no I/O. */
 import { formatIp, type IpNumber, parseCidr, parseIp } from "../lib/ip.ts";
 
 export type BackendHost =

@@ -29,14 +29,17 @@ function parseAddress(address: string): Cidr | undefined {
   return address.includes("/") ? undefined : parseCidr(address.replace(/%.*$/, ""));
 }
 
-/** Identifies a client for per-client limits: its IPv4 address, or its IPv6 /64, which one subscriber controls. */
+/**
+ * Returns the key for per-client limits: the IPv4 address, or the /64 prefix of an IPv6 address. The prefix is used
+ * because one subscriber usually has a whole /64.
+ */
 export function clientKey(address: string): string {
   const ip = address.includes(":") ? parseAddress(address) : undefined;
   if (ip === undefined) return address;
   return ip.family === "IPv4" ? formatIp(ip) : `${formatIp({ family: "IPv6", value: (ip.value >> 64n) << 64n })}/64`;
 }
 
-/** A set of address ranges. An invalid range contains no address, and a range matches only its own address family. */
+/** A set of address ranges. Invalid ranges are ignored. An IPv4 range never matches an IPv6 address, and vice versa. */
 export class CidrSet {
   /** For each family: the prefixes, grouped by their number of host bits. */
   readonly #prefixes = { IPv4: new Map<bigint, Set<bigint>>(), IPv6: new Map<bigint, Set<bigint>>() };

@@ -1,4 +1,4 @@
-/** Finds the Ingresses that return 503 because their access control cannot be enforced. */
+/** Finds "closed routes": Ingresses that return 503 because their access control cannot be enforced. */
 
 import type { ClosedRoute } from "../additions/wherry_api/networking/closed_route.ts";
 import { configMapKind } from "../kinds/core/config_map.ts";

@@ -40,8 +40,8 @@ export function apiServerBackend({ objects, report }: Pick<AnnotationContext, "o
 }
 
 /**
- * Replaces the routing tables of the reserved hosts with the tables in `consoleTables`, which contain only the routes
- * of the console's Ingress.
+ * Ensures that the console's hostnames (`reservedHosts`) serve only the console. Their entries in `hosts` are replaced
+ * with the entries from `consoleTables`.
  */
 export function withConsoleHosts(
   hosts: readonly HttpHost[],

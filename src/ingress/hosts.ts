@@ -10,8 +10,8 @@ export interface HostRoute {
 const typeOrder: Readonly<Record<HttpPathMatch["type"], number>> = { exact: 0, prefix: 1, textPrefix: 1, regex: 1 };
 
 /**
- * Sorts exact paths first, then longer paths, then routes with more conditions. Ties keep their order, which is the
- * oldest first.
+ * Sorts exact paths first, then longer paths, then routes with more conditions. Ties keep their input order, so the
+ * oldest route stays first.
  */
 export function compareRoutes(a: HttpRoute, b: HttpRoute): number {
   return (
@@ -31,9 +31,9 @@ function compareRegexes({ path: a }: HttpRoute, { path: b }: HttpRoute): number 
 }
 
 /**
- * Builds one routing table for each host. The proxy consults only the most specific table, so each table also gets the
- * matching wildcard and host-less rules. If a namespace owns the host, the rules of other namespaces are included only
- * if the owner allows them. `fallbacks` come after all rules.
+ * Builds one routing table for each host. The proxy consults only the most specific table, so matching wildcard rules
+ * and host-less rules are copied into each table. A host can be owned by a namespace. Rules from elsewhere are then
+ * copied only if the owner allows it. `fallbacks`, such as default backends, come after all rules.
  */
 export function ingressHosts(
   rules: readonly HostRoute[],
@@ -49,8 +49,8 @@ export function ingressHosts(
   for (const { host } of fallbacks) if (!byHost.has(host)) byHost.set(host, []);
   for (const routes of byHost.values()) routes.sort((a, b) => compareRoutes(a, b) || compareRegexes(a, b));
   const fallbacksByHost = Map.groupBy(fallbacks, ({ host }) => host);
-  // Also consider hosts that a namespace owns but that have no Ingress rules. Such a host gets a separate table if its
-  // requests would otherwise fall through to another namespace's routes.
+  // Also check owned hosts that have no Ingress rules. If another namespace's route would match such a host, the host
+  // gets its own table without that route.
   return [...new Set([...byHost.keys(), ...owners.hosts()])].sort().flatMap((name) => {
     const candidates = [...new Set([name, name.replace(/^[^.]+/, "*"), ""])];
     const routes = [

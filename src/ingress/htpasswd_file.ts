@@ -44,7 +44,10 @@ export function htpasswdLines(text: string): string[] {
     .filter((line) => line.includes(":") && !line.startsWith("#"));
 }
 
-/** Hashes by user name. A line is "user:hash" or "user:hash:comment", and a user's first line applies. */
+/**
+ * Returns the password hashes by user name. A line is "user:hash" or "user:hash:comment". If a user has several lines,
+ * the first line wins.
+ */
 export function hashesByUser(lines: readonly string[]): Map<string, string> {
   const hashes = new Map<string, string>();
   for (const line of lines) {

@@ -1,6 +1,8 @@
 /**
- * The filters of a route that decide whether a request is served. Always add a new restriction as a new filter type. A
- * proxy from an older release rejects an unknown type, but would silently ignore an unknown field.
+ * The route filters that decide whether a request is served.
+ *
+ * Add each new restriction as a new filter type, never as a new field. A proxy from an older release rejects an unknown
+ * type, but would silently ignore an unknown field.
  */
 export type HttpAccessFilter =
   | AllowedSources
@@ -40,8 +42,8 @@ export type ForwardAuth = { readonly type: "forwardAuth" } & AuthService;
 export type AuthService =
   | { readonly subrequest: AuthSubrequest; readonly backend: AuthBackend; readonly authority: string }
   /**
-   * The proxy routes the subrequest itself, like a request for the same host. Only the routes of `ownHosts`, the hosts
-   * of the protected Ingress, are considered.
+   * The authentication service is behind this same proxy, so the subrequest is routed internally. It may be routed only
+   * to `ownHosts`, which are the hosts of the protected Ingress.
    */
   | {
       readonly subrequest: AuthSubrequest;
@@ -94,7 +96,7 @@ export interface AuthCacheSettings {
 interface Alternatives {
   readonly type: "satisfyAny";
   readonly allowed?: readonly string[];
-  /** Exceptions from `allowed`. These clients can still authenticate. */
+  /** Address ranges that are excluded from `allowed`. These clients can still get access by authenticating. */
   readonly denied?: readonly string[];
   readonly basicAuth?: BasicAuth;
 }
@@ -118,11 +120,17 @@ export interface RateLimit {
 /** Verifies the client's TLS certificate and describes it in the ssl-client-* request headers. */
 export interface ClientCertificate {
   readonly type: "clientCertificate";
-  /** The trusted CA certificates, in PEM format. This and `crl` can also be keys of `HttpState.sharedPems`. */
+  /**
+   * The trusted CA certificates, in PEM format. A large `ca` or `crl` is stored once in `HttpState.sharedPems`, and the
+   * field then holds its key.
+   */
   readonly ca: string;
   /** The certificate revocation lists, in PEM format. */
   readonly crl?: string;
-  /** "any" admits every client, and only reports the result to the backend. */
+  /**
+   * The first three modes are those of nginx's ssl_verify_client. "any" admits every client, and only reports the
+   * verification result to the backend.
+   */
   readonly verify: "on" | "optional" | "optional_no_ca" | "any";
   /**
    * Disconnects a client without a valid certificate at the TLS handshake. Takes effect only if every route of the host

@@ -1,4 +1,7 @@
-/** The parts of the proxy's state that reproduce ingress-nginx where it differs from the Gateway API. */
+/**
+ * The types in the ingress proxy's configuration that implement ingress-nginx features which the Gateway API lacks or
+ * defines differently.
+ */
 
 /** Text with nginx variables. */
 export type HttpTemplate = readonly (string | HttpVariable)[];
@@ -56,7 +59,7 @@ export interface NginxCors {
   readonly type: "nginxCors";
   /** The allowed origins, in lower case. "*" allows every origin. */
   readonly origins: readonly string[];
-  /** Set on every response to an allowed origin, besides Access-Control-Allow-Origin. */
+  /** The headers to add to every response for an allowed origin, in addition to Access-Control-Allow-Origin. */
   readonly headers: readonly { readonly name: string; readonly value: string }[];
 }
 
@@ -65,13 +68,13 @@ export type NginxFilter = NginxRewrite | NginxRedirect | NginxRequestHeader | Ng
 /** Which requests go to a canary backend. */
 export interface HttpCanary {
   /**
-   * A header that selects the canary. Its name is in lower case. If neither `value` nor `pattern` is set, "always"
-   * selects the canary and "never" selects the main backend.
+   * A header that selects the canary. Its name is in lower case. If neither `value` nor `pattern` is set, the header
+   * value "always" selects the canary and "never" selects the main backend.
    */
   readonly header?: { readonly name: string; readonly value?: string; readonly pattern?: string };
   /** The name of a cookie. The value "always" selects the canary, and "never" selects the main backend. */
   readonly cookie?: string;
-  /** The share of the remaining requests that goes to the canary, from 0 to 1. */
+  /** The fraction of requests, from 0 to 1, that goes to the canary if neither the header nor the cookie decides. */
   readonly share: number;
 }
 

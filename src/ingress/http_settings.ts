@@ -1,4 +1,7 @@
-/** Timeouts and limits of a node's HTTP listeners, and the proxies in front of it (docs/reference/ingress-proxy.md). */
+/**
+ * The settings of a node's ingress proxy: timeouts, limits, and which load balancers to trust. See
+ * docs/reference/ingress-proxy.md.
+ */
 export interface HttpSettings {
   /** CIDRs of the peers whose `X-Forwarded-*` headers are trusted. */
   readonly trustedProxies: readonly string[];
@@ -11,13 +14,16 @@ export interface HttpSettings {
   readonly clusterNetworks: readonly string[];
   /** The timeout for a connection without a request. */
   readonly idleTimeoutMs: number;
-  /** The timeout for the PROXY header and TLS handshake together, and for a request's headers. */
+  /**
+   * The timeout for receiving a request's headers. The same duration limits connection setup (the PROXY header plus the
+   * TLS handshake).
+   */
   readonly headerTimeoutMs: number;
   /** The timeout for a client that stops sending its request body, or stops reading the response. */
   readonly bodyTimeoutMs: number;
   /** The timeout for a backend that stops reading the request body, or does not start its response. */
   readonly backendTimeoutMs: number;
-  /** The timeout for a WebSocket, a gRPC call or a started response with no traffic in either direction. */
+  /** The idle timeout for a WebSocket, a gRPC call or a streaming response. Traffic in either direction resets it. */
   readonly streamTimeoutMs: number;
   /**
    * The maximum number of client connections. On an HTTP/2 connection, each concurrent request after the first counts

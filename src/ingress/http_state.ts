@@ -19,7 +19,7 @@ export interface HttpState {
    * `withSharedCas`.
    */
   readonly sharedPems?: Readonly<Record<string, string>>;
-  /** If a setting is absent, its default applies. */
+  /** Overrides for the default settings. */
   readonly settings?: Partial<HttpSettings>;
   /** Set if a Gateway has a TCP or UDP listener. The node then reports IngressReady even if it has no HTTP port. */
   readonly hasForwardedPorts?: true;
@@ -28,7 +28,8 @@ export interface HttpState {
 }
 
 /**
- * The Service addresses and ports (frontends) whose TCP traffic the kernel forwards to pods that have a NetworkPolicy.
+ * The frontends (Service addresses and ports) that lead to pods with a NetworkPolicy. The proxy must not connect to
+ * these frontends, because that would bypass the policy.
  */
 export interface RestrictedFrontends {
   /** Frontends with a specific address, as "ADDRESS:PORT". */
@@ -39,7 +40,7 @@ export interface RestrictedFrontends {
   readonly nodeAddresses: readonly string[];
 }
 
-/** A port of the node, on all of its addresses or on one. */
+/** A port on which the proxy listens. */
 export interface HttpListener {
   readonly port: number;
   /** The address to listen on. Defaults to every IPv4 and IPv6 address. */
@@ -55,8 +56,8 @@ export interface HttpListener {
   /** The TLSRoutes of a port with `tls`. The most specific name that matches the client's SNI applies. */
   readonly tlsRoutes?: readonly TlsRoute[];
   /**
-   * Set if the port belongs to another process. The proxy then does not open it even while it is free, and reports this
-   * text as the port's problem.
+   * The reason why the proxy must not open this port. Set if the port is reserved for another process, even if that
+   * process is not listening right now. The proxy reports this text as the port's problem.
    */
   readonly unavailable?: string;
 }
@@ -71,7 +72,7 @@ export interface TlsRoute {
   readonly mode: "passthrough" | "terminate" | "https";
   /**
    * The backends, chosen by weight. The connection is reset if the chosen backend has no endpoints. These backends
-   * support only the "sources" filter.
+   * support only the IP allowlist filter (type "sources").
    */
   readonly backends: readonly HttpBackend[];
 }
@@ -101,7 +102,7 @@ export interface HttpRoute {
   /** Identifies the route in logs and metrics, such as "ingress/namespace/name/0". */
   readonly key: string;
   readonly path: HttpPathMatch;
-  /** If absent, every method matches. */
+  /** The HTTP method to match. By default, every method matches. */
   readonly method?: string;
   /** The header conditions, all of which must match. Names are in lower case. */
   readonly headers?: readonly HttpValueMatch[];
@@ -116,8 +117,8 @@ export interface HttpRoute {
   /** A larger request body gets 413. If absent, there is no limit. */
   readonly maxBodyBytes?: number;
   /**
-   * The timeout between two reads from the backend, which starts once the request is sent. It also limits idle
-   * WebSockets.
+   * The maximum time between two reads from the backend, once the request has been sent. It also limits how long a
+   * WebSocket can be idle.
    */
   readonly readTimeoutMs?: number;
   /** The timeout for a backend that stops reading the request body. */
@@ -179,7 +180,10 @@ export interface HttpBackend {
   readonly canary?: HttpCanary;
 }
 
-/** The certificate must be valid for `name`, and signed by `ca` (PEM) or else by a public CA. */
+/**
+ * How a backend's certificate is verified. It must be valid for `name`, and signed by `ca` (PEM). If `ca` is absent,
+ * the public CAs are trusted.
+ */
 export interface BackendVerification {
   readonly name: string;
   readonly ca?: string;

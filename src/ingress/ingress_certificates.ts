@@ -32,7 +32,8 @@ export class HostCertificates {
       const secret = secretOf(secretName);
       const secretLabel = `Secret "${secretName}"`;
       if (secret === undefined) {
-        // The certificate controller creates this Secret, and reports its own progress.
+        // Do not report a missing Secret if Wherry issues the certificate. The certificate controller creates the
+        // Secret, and reports its own progress.
         if (tlsModeOf(ingress) !== undefined) continue;
         report(
           "TLSSecretMissing",
@@ -72,8 +73,9 @@ export class HostCertificates {
   }
 
   /**
-   * Whether the host has a certificate, which enables the redirect to HTTPS. A certificate counts if its namespace may
-   * serve the host. Any wildcard certificate also counts if an Ingress lists the host under `tls`.
+   * True if the host has a certificate, so that HTTP can be redirected to HTTPS. Normally, the certificate must come
+   * from a namespace that may serve the host. If an Ingress lists the host under `tls`, a wildcard certificate from any
+   * namespace is enough.
    */
   has(host: string): boolean {
     const [exactNamespaces = [], wildcardNamespaces = []] = [host, host.replace(/^[^.]+/, "*")].map((name) => [

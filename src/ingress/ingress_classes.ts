@@ -14,7 +14,7 @@ const classAnnotation = "kubernetes.io/ingress.class";
  */
 const adoptedClassNames: ReadonlySet<string> = new Set(["nginx", "traefik"]);
 
-/** Wherry's IngressClass. It is the default class, unless the cluster already has one. */
+/** Builds Wherry's IngressClass. It is marked as the default, unless another class is already the default. */
 export function ownIngressClass(others: readonly Observed<IngressClass>[]): IngressClass {
   const annotations = others.some(isDefault) ? {} : { [defaultClassAnnotation]: "true" };
   return { metadata: { name: ownClassName, annotations }, spec: { controller: ingressController } };
@@ -53,7 +53,7 @@ export function createServingCheck(classes: Iterable<Observed<IngressClass>>): (
   };
 }
 
-/** Whether the Ingress was written for ingress-nginx, so that its author expects that controller's defaults. */
+/** True if the Ingress was written for ingress-nginx. Its author then expects ingress-nginx's defaults. */
 export function isWrittenForNginx(ingress: Observed<Ingress>): boolean {
   const annotations = Object.keys(ingress.metadata.annotations ?? {});
   return classNameOf(ingress) === "nginx" || annotations.some((name) => name.startsWith(nginxPrefix));
@@ -62,7 +62,7 @@ export function isWrittenForNginx(ingress: Observed<Ingress>): boolean {
 export const nginxPrefix = "nginx.ingress.kubernetes.io/";
 export const traefikPrefix = "traefik.ingress.kubernetes.io/";
 
-/** Whether the Ingress was written for Traefik, so that its author expects Traefik's defaults. */
+/** True if the Ingress was written for Traefik. Its author then expects Traefik's defaults. */
 export function isWrittenForTraefik(ingress: Observed<Ingress>): boolean {
   const className = classNameOf(ingress);
   const annotations = Object.keys(ingress.metadata.annotations ?? {});

@@ -1,10 +1,11 @@
-/** Lists the hosts of Ingresses that TLSRoutes must not capture. */
+/** Lists the hosts that Ingresses use, so that TLSRoutes cannot take over their traffic. */
 import type { IngressRoutes } from "./ingress_routes.ts";
 import { isChallengePath, tlsOf } from "./managed_tls.ts";
 
 /**
- * Returns all Ingress hosts (`all`), which a wildcard TLSRoute must not capture, and the HTTPS hosts (`withTls`), which
- * no TLSRoute may capture. Hosts that an Ingress's namespace is not allowed to use are left out.
+ * Returns the hosts of the served Ingresses. A host is left out if the Ingress's namespace may not use it.
+ * - `all`: every host. A wildcard TLSRoute does not apply to these.
+ * - `withTls`: the hosts that are served over HTTPS. No TLSRoute may use these, even by exact name.
  */
 export function ingressHostsOf({ served, owners, reservedHosts, certificates }: IngressRoutes) {
   const certificateHosts = new Set(certificates.flatMap(({ hosts }) => hosts));
@@ -20,8 +21,8 @@ export function ingressHostsOf({ served, owners, reservedHosts, certificates }: 
     const tls = tlsOf(ingress);
     for (const { hosts = [] } of tls) for (const host of hosts) add(host, true);
     for (const { host = "", http } of ingress.spec.rules ?? []) {
-      // Ignore ACME HTTP-01 solver rules. They need only port 80, and must not interrupt a TLS passthrough route while
-      // its certificate is renewed.
+      // Do not count ACME HTTP-01 solver rules, which need only port 80. Otherwise, renewing a certificate would mark
+      // the host as HTTPS and interrupt its TLS passthrough route.
       const hasPaths = http?.paths.some(({ path = "" }) => !isChallengePath(path)) === true;
       const isServed = hasPaths || ingress.spec.defaultBackend !== undefined;
       const hasCertificate = certificateHosts.has(host) || certificateHosts.has(host.replace(/^[^.]+/, "*"));

@@ -58,7 +58,7 @@ export interface IngressRoutes {
   /** The hosts for HTTPS. */
   readonly httpsHosts: readonly HttpHost[];
   readonly certificates: readonly OfferedCertificate[];
-  /** The console's hostnames. */
+  /** The hostnames of Wherry's web console. No other Ingress or Gateway may use them. */
   readonly reservedHosts: readonly string[];
   readonly findings: readonly IngressFinding[];
 }
@@ -115,6 +115,8 @@ export function ingressRoutes(
     }));
     const mainIngresses = parsed.filter(({ settings }) => settings.canary === undefined);
     const canaries = new Canaries(parsed, owners);
+    // Closing a host makes its routes respond with 503. That happens if a host-wide access restriction cannot be
+    // enforced.
     const closeHosts = createHostCloser(ingresses, owners, reporterFor);
     const withClientCertificates = createClientCertificateEnforcer(ingresses, objects, owners, reporterFor);
     const hostsOf = (isSecure: boolean) =>

@@ -31,13 +31,14 @@ export function tlsOf(ingress: Observed<Ingress>): readonly DeepReadonly<Ingress
 export { tlsRetryAnnotation } from "../additions/wherry_api/networking/tls_annotation.ts";
 
 /**
- * The Secret that holds the responses to pending HTTP-01 challenges (RFC 8555, 8.3), each under the key "HOST_TOKEN".
+ * The Secret that holds the responses to pending HTTP-01 challenges (RFC 8555, 8.3), each under the key
+ * "<host>_<token>".
  */
 export const challengeSecret = { namespace: "kube-system", name: "wherry-acme-challenges" };
 /** The path prefix of ACME challenges. It is never redirected to HTTPS, because there may be no certificate yet. */
 export const challengePath = "/.well-known/acme-challenge/";
 
-/** Whether a rule's path is the directory of ACME challenges, or is below it. */
+/** True if a rule's path is /.well-known/acme-challenge or a path below it. */
 export const isChallengePath = (path: string): boolean => `${path}/`.startsWith(challengePath);
 
 export interface Challenge {

@@ -6,7 +6,7 @@ import type { IngressRoutes } from "./ingress_routes.ts";
 import { ownedCertificates } from "./owners/owned_certificates.ts";
 
 /**
- * Merges the Ingress and Gateway routes, which share the node's ports and hosts, into the proxy's state. If
+ * Merges the Ingress routes and the Gateway routes into one proxy state, because both use the same ports and hosts. If
  * `hasIngresses` is set, ports 80 and 443 are open even if no Gateway uses them.
  */
 export function mergedState(

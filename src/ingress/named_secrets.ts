@@ -18,10 +18,14 @@ export interface WatchOptions {
 interface ObjectWatch<T extends KubeObject> {
   readonly informer: Informer<T>;
   readonly abort: AbortController;
+  /** True if `get` has requested the object since the last call of `unwatchUnused`. */
   isWanted: boolean;
 }
 
-/** Watches only the Secrets or ConfigMaps that are requested with `get`, because a cluster has many more. */
+/**
+ * Watches individual Secrets or ConfigMaps, starting when `get` first requests them. Watching all of them would be
+ * wasteful, because routes use only a few.
+ */
 export class NamedObjects<T extends KubeObject> {
   readonly #kind: Kind<T>;
   readonly #options: WatchOptions;
@@ -41,7 +45,7 @@ export class NamedObjects<T extends KubeObject> {
    * `onChange` is called when it arrives.
    */
   get(namespace: string, name: string): Observed<T> | undefined {
-    // An invalid name could be an invalid field selector, whose informer would never sync.
+    // Do not watch an invalid name. It could produce an invalid field selector, and the informer would then never sync.
     if (dnsLabelProblems(namespace).length > 0 || dnsSubdomainProblems(name).length > 0) return undefined;
     const key = `${namespace}/${name}`;
     const watched = this.#watched.get(key) ?? this.#watch(key, namespace, name);

@@ -8,7 +8,7 @@ import { type RewriteSettings, rewriteSettings } from "./annotations/rewrites.ts
 import { type UpstreamSettings, upstreamSettings } from "./annotations/upstream.ts";
 import type { NginxCors } from "./http_nginx.ts";
 
-/** The annotations of ingress-nginx on one Ingress, except those for access control. */
+/** The settings from an Ingress's ingress-nginx annotations. Access control is parsed separately. */
 export interface IngressSettings {
   readonly redirects: RedirectSettings;
   readonly rewrites: RewriteSettings;

@@ -2,8 +2,8 @@ import type { Node } from "../kinds/core/node.ts";
 import type { Observed } from "../kinds/kind.ts";
 
 /**
- * The type of the node condition that is "True" while the node serves a port for Ingresses or Gateways. The condition's
- * message lists the unavailable ports.
+ * A Node condition type. The condition is "True" while the node serves at least one port for Ingresses or Gateways. Its
+ * message lists any ports that the node could not open.
  */
 export const ingressReady = "IngressReady";
 
@@ -13,12 +13,12 @@ export function portProblem({ metadata, status }: Observed<Node>): string | unde
   return condition?.reason === "PortTaken" ? `on node ${metadata.name} ${condition.message}` : undefined;
 }
 
-/** Appended to the problems in the condition's message. */
+/** The advice that follows the list of port problems in the condition's message. */
 export const portAdvice = ": stop that process, or start this node with --disable ingress";
 
 /**
- * Parses the ports that the node could not open, and their causes, from the condition's message. All releases use the
- * same message format.
+ * Returns the reason for each port that the node could not open, by port number. The reasons are parsed from the
+ * condition's message, which has the same format in all releases.
  */
 export function unavailablePorts({ status }: Observed<Node>): Map<number, string> {
   const condition = status.conditions?.find(({ type }) => type === ingressReady);

@@ -148,7 +148,10 @@ export function certificateSecret(name: string, host: string): Observed<Secret> 
   }
 }
 
-/** Wherry's GatewayClass, and no other objects of the Gateway API. Each namespace has the label "name". */
+/**
+ * Returns the base Gateway API objects for a test: only Wherry's GatewayClass. Each namespace has the label `name:
+ * <namespace>`.
+ */
 export const gatewayDefaults = () => ({
   gatewayClasses: [stored<GatewayClass>(structuredClone(ownGatewayClass))],
   gateways: [],

@@ -38,8 +38,8 @@ export interface RoutesOptions extends RouteSources {
   readonly portProblem?: NonNullable<GatewayObjects["portProblem"]>;
   readonly outdatedNodes?: () => readonly string[];
   /**
-   * Whether there is a load balancer address pool. Defaults to the value that the leader has recorded on the API
-   * server's Service.
+   * Whether there is a load balancer address pool. By default, this is read from the PortsHeld condition of the
+   * `kubernetes` Service, where the leader publishes it.
    */
   readonly hasAddressPool?: boolean;
 }
@@ -55,6 +55,10 @@ export class ObservedRoutes {
   readonly synced: Promise<unknown>;
   /** Ports 80 and 443 are opened only once there is an Ingress to serve, and stay open from then on. */
   #hasServed = false;
+  /**
+   * The last known entries of that Service's PortsHeld condition. They include `addressPoolEntry` if there is an
+   * address pool.
+   */
   #lastHeldPorts: ReadonlySet<string> | undefined;
 
   constructor(options: RoutesOptions, onChange: () => void, signal: AbortSignal) {
@@ -67,8 +71,8 @@ export class ObservedRoutes {
       `${metadata.namespace}/${metadata.labels?.[serviceNameLabel] ?? ""}`,
     ]);
     const caches = [this.hosts, services, ...(slices ? [slices] : [])];
-    // Wait for all caches. The proxy may still serve certificates from before a restart, and routes built from
-    // partially synced caches would remove them.
+    // Wait for all caches. The proxy keeps its certificates while this process restarts, and a state built from
+    // partially synced caches would remove those certificates.
     this.synced = Promise.all(caches.map((cache) => cache.synced)).then(() => {
       this.routes();
       return Promise.all([this.#secrets.synced(), this.#configMaps.synced()]);
@@ -140,6 +144,7 @@ export class ObservedRoutes {
     return { secret, data: Object.fromEntries([...uses].flatMap((use) => Object.entries(dataFor(use, secret)))) };
   }
 
+  /** Computes the ingress proxy's desired state, within the cluster-wide size limit. */
   current(): {
     readonly http: HttpState;
     readonly forwardedPorts: readonly ForwardedPort[];
@@ -151,7 +156,10 @@ export class ObservedRoutes {
     return { http, forwardedPorts: gateways.forwardedPorts, translation: { ingresses, gateways } };
   }
 
-  /** Returns the result of `routes`, with events and statuses for the objects that exceed the size limit. */
+  /**
+   * Like `routes`, but adds events and statuses for "shed" objects. An object is shed (not served) if the proxy's state
+   * would otherwise exceed its size limit.
+   */
   reports(): ReportedRoutes {
     const { ingresses, gateways } = this.routes();
     const { shed } = withinBudget(mergedState(ingresses, gateways, ingresses.served.length > 0), {

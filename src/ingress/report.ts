@@ -1,4 +1,4 @@
-/** Reports a part of an object that cannot be honoured, with an event reason and a message. */
+/** Reports an event about a setting that cannot be applied. */
 export type Report = (reason: string, message: string) => void;
 
 /**

@@ -1,9 +1,16 @@
-/** The purposes for which routes use a Secret, and the data that each purpose needs. Agents receive only that data. */
+/**
+ * Defines which parts of a Secret the ingress routes need for each purpose. Agents (worker nodes) receive only those
+ * parts.
+ */
 import type { Secret } from "../kinds/core/secret.ts";
 import type { Observed } from "../kinds/kind.ts";
 import { certificateIn } from "./certificates.ts";
 import { hashesByUser, hashScheme, htpasswdLines } from "./htpasswd_file.ts";
 
+/**
+ * "auth-file" and "auth-map" are ingress-nginx's two formats for basic auth. "challenges" is for pending ACME
+ * challenges.
+ */
 export type SecretUse = "certificate" | "ca" | "auth-file" | "auth-map" | "challenges";
 
 type Data = Readonly<Record<string, string>>;
@@ -13,8 +20,8 @@ const firstField = (text: string) => /^\s*([^:\r\n]*)/.exec(text)?.[1]?.trim() ?
 const isHash = (hash: string) => typeof hashScheme(hash) === "string";
 
 /**
- * Returns only the Secret data that is valid for this use, so that referring to an unrelated Secret reveals none of its
- * contents.
+ * Returns only the Secret data that is valid for `use`. A route therefore cannot leak an unrelated Secret just by
+ * referring to it.
  */
 export function dataFor(use: SecretUse, secret: Observed<Secret>): Data {
   const { data = {} } = secret;

@@ -12,7 +12,7 @@ const externalNameSpec = (externalName: string, ports?: Spec["ports"]): Spec => 
   ...(ports === undefined ? {} : { ports }),
 });
 
-/** A cluster with `extra`, plus the Services "web" and "db" in namespace "blog". "db" is headless. */
+/** A cluster with the Services "blog/web" and "blog/db" (headless), plus `extraServices`. */
 function cluster(extra: Record<string, Spec> = {}, clusterDomain?: string): ServiceObjects {
   const specs: Record<string, Spec> = {
     "blog/web": { clusterIP: "10.43.0.7", ports: [{ name: "http", port: 80, targetPort: 8080 }] },

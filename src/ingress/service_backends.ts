@@ -26,7 +26,7 @@ export type FoundTarget = { readonly target: BackendTarget } | { readonly proble
 
 export type FoundPort =
   | {
-      /** The requested Service, even if it is an ExternalName for another one. */
+      /** The Service that the route refers to. For an ExternalName Service, this is the alias, not its target. */
       readonly service: Observed<Service>;
       readonly port: Port;
       readonly target: BackendTarget;
@@ -36,7 +36,10 @@ export type FoundPort =
 /** The maximum length of a chain of ExternalName Services. The cluster DNS server has the same limit. */
 const maxAliases = 8;
 
-/** Finds a Service's port by name or number, and where its requests go. Follows ExternalName Services. */
+/**
+ * Finds a Service's port by name or number, and resolves the port to endpoints or a DNS name. Follows ExternalName
+ * Services.
+ */
 export function findServicePort(
   objects: ServiceObjects,
   namespace: string,
@@ -117,7 +120,7 @@ function resolveService(
     if (chain.length > maxAliases) return { problem: `more than ${maxAliases} ExternalNames refer to each other` };
     return resolveHost(objects, externalName, port, [...aliases, service]);
   }
-  // The name of a headless Service resolves to its pods, so no port is translated.
+  // The name of a headless Service resolves directly to its pods, so `port` is not mapped to a targetPort.
   if (clusterIP === "None") return { target: { endpoints: podEndpointsAtPort(objects, service, port) } };
   const declaredPort = listedPort(service, port);
   if (declaredPort === undefined) return { problem: noSuchPort(service, port) };
@@ -151,7 +154,10 @@ function endpointsOfPort(
   );
 }
 
-/** The pods of a Service at `port`, or only the pod that has `hostname`. */
+/**
+ * Returns the address of each of the Service's pods, combined with `port`. If `hostname` is given, returns only the pod
+ * with that hostname.
+ */
 function podEndpointsAtPort(
   objects: ServiceObjects,
   { metadata }: Observed<Service>,

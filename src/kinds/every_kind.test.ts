@@ -9,7 +9,10 @@ import { validateMetadata } from "./meta/metadata_validation.ts";
 const identity = { uid: "u", resourceVersion: "1", creationTimestamp: "2026-11-23T21:44:00Z" };
 const nowMs = Date.parse("2026-11-23T22:00:00Z");
 
-/** Runs every hook of the kind on the object. No hook may throw, whatever the object contains. */
+/**
+ * Runs all of the kind's hooks (defaulting, validation, table columns and so on) on the object. No hook may throw,
+ * whatever the object contains.
+ */
 function runAllHooks(kind: AnyKind, body: unknown): void {
   const { object } = checkObject(kind, body);
   const draft: KubeObject = structuredClone(object);
@@ -25,7 +28,7 @@ function runAllHooks(kind: AnyKind, body: unknown): void {
   validateMetadata(kind, draft.metadata);
   kind.validate?.(draft, { nowMs });
   kind.warnings?.(draft);
-  // Add the spec and status that the API server guarantees for an Observed object.
+  // Hooks expect stored objects (`Observed`) to have a spec and a status, as the API server guarantees.
   const observed = { spec: {}, status: {}, ...draft } as Observed<KubeObject>;
   for (const column of kind.columns)
     expect(["string", "number", "boolean"]).toContain(typeof column.cell(observed, nowMs));
@@ -43,7 +46,7 @@ function runAllHooks(kind: AnyKind, body: unknown): void {
     // Built-in kinds convert synchronously.
     expect(checkObject(other, Array.isArray(converted) ? converted[0] : undefined).problems).toEqual([]);
   }
-  // The object must still pass the check after defaulting.
+  // The object must still pass the type check after defaulting.
   expect(checkObject(kind, draft).problems).toEqual([]);
 }
 

@@ -24,7 +24,10 @@ export type Live<T> = Omit<T, "metadata" | "spec" | "status" | "apiVersion" | "k
 } & Present<T, "spec"> &
   Present<T, "status">;
 
-/** A live object that is shared, because it comes from a cache or the in-process API. It must not be modified. */
+/**
+ * A read-only `Live` object. Caches and the in-process API share these objects between callers, so they must not be
+ * modified.
+ */
 export type Observed<T> = DeepReadonly<Live<T>>;
 
 /** The inverse of DeepReadonly: an `Editable<Observed<Pod>>` is mutable, and assignable to Pod. */
@@ -57,7 +60,10 @@ export interface Column<T> {
   cell(object: Observed<T>, nowMs: number, rows?: readonly Observed<T>[]): string | number | bigint | boolean | null;
 }
 
-/** An additional subresource, such as exec. The status and scale subresources are declared by `status` and `scale`. */
+/**
+ * A subresource such as exec. Status and scale are declared separately, by `KindDefinition.status` and
+ * `KindDefinition.scale`.
+ */
 export interface Subresource {
   readonly name: string;
   /** The group, version and kind of the request or response body. */
@@ -74,7 +80,10 @@ export interface ValidationContext<T> {
   readonly subresource?: string | undefined;
   /** Milliseconds since the epoch. */
   readonly nowMs: number;
-  /** Receives the failures that do not reject an update, because the invalid value is unchanged. */
+  /**
+   * Collects warnings. If an update leaves an invalid value unchanged, the failure is added here instead of rejecting
+   * the update.
+   */
   readonly warnings?: string[];
 }
 
@@ -93,8 +102,8 @@ export interface CheckOptions {
    */
   readonly fillRequired?: boolean;
   /**
-   * If true, every quantity is canonicalized ("+1" becomes "1"), for comparing objects. By default, a quantity keeps
-   * its original spelling in the same cases as in Kubernetes.
+   * If true, every quantity is canonicalized ("+1" becomes "1"), so that objects can be compared. By default, some
+   * non-canonical spellings are preserved, as in Kubernetes.
    */
   readonly onlyCanonicalQuantities?: boolean;
   /** If true, fields whose feature gate is off are kept. For tests of the codecs (default: false). */
@@ -139,7 +148,8 @@ export interface Versions {
    * too, and may be returned unchanged. It is asynchronous if it calls a webhook. A StatusError reaches the client.
    *
    * The input is shared and must not be modified, and the result may share parts of it. In the metadata, only labels
-   * and annotations may change. The result is cached with the input object, so it must not depend on anything else.
+   * and annotations may change. Results are cached per input object, so the same input must always give the same
+   * result.
    */
   convert(objects: readonly DeepReadonly<KubeObject>[], apiVersion: string): Converted | Promise<Converted>;
 }
@@ -185,19 +195,21 @@ export interface KindDefinition<T extends KubeObject> {
   readonly verbs?: readonly string[];
   /** The validation rule for metadata.name (default: "subdomain", RFC 1123). */
   readonly nameRule?: NameRule;
-  /** If true, the kind is served only while no APIService delegates its group version to an extension API server. */
+  /**
+   * If true, this kind is a fallback: it stops being served when an APIService delegates its group version to an
+   * extension API server.
+   */
   readonly isFallback?: boolean;
   /** Objects expire this long after their last write. Events use this. */
   readonly timeToLiveSeconds?: number;
   readonly columns: readonly Column<T>[];
   /** Field selectors beyond metadata.name and metadata.namespace. */
   readonly selectableFields?: Readonly<Record<string, FieldGetter<T>>>;
-  /**
-   * A custom type check, used instead of the check against `schema` if `schema` cannot fully describe the kind. Throws
-   * TypeMismatch.
-   */
+  /** Replaces the default type check, for kinds that `schema` cannot fully describe. Throws TypeMismatch. */
   check?(value: unknown, options?: CheckOptions): CheckResult<T>;
-  /** The grace period of a DELETE request that specifies none. If 0 or absent, the object is deleted immediately. */
+  /**
+   * The default grace period for DELETE requests. If it is 0 or this hook is absent, the object is deleted immediately.
+   */
   gracePeriodSeconds?(object: Observed<T>): number;
   /**
    * Applies Kubernetes' defaults in place, after decoding a create, update or patch. This hook and those below must not
@@ -219,12 +231,16 @@ export interface KindDefinition<T extends KubeObject> {
   /** Warning headers for values that are valid but discouraged. `old` is absent on create. */
   warnings?(object: T, old?: Observed<T>): string[];
   /**
-   * If true, an update returns warnings only if it changes the generation, so that metadata changes do not repeat them.
+   * If true, an update returns warnings only if it changes the generation. A metadata-only update then does not repeat
+   * the warnings.
    */
   readonly warnsOnlyOnGenerationChange?: boolean;
   /** If set, a completed DELETE returns the deleted object instead of a Status. */
   readonly returnsDeletedObject?: true;
-  /** If set, a DELETE without a propagation policy orphans the dependents. The value is the warning, or "" for none. */
+  /**
+   * Setting this makes a DELETE without a propagation policy orphan the dependents. The value is the warning to return
+   * in that case, or "" for no warning.
+   */
   readonly orphanByDefaultWarning?: string;
   /** Returns the reason why the object may not be deleted (the text after `is forbidden: `), or undefined if it may. */
   deleteForbiddenReason?(object: Observed<T>): string | undefined;
@@ -251,8 +267,8 @@ export interface Kind<T extends KubeObject = KubeObject> extends KindDefinition<
 export type AnyKind = Kind<KubeObject>;
 
 /**
- * Whether this version is the one to use when iterating over all objects. Exactly one served version of each resource
- * qualifies, normally the storage version, so that each object is visited once.
+ * Whether this is the resource's primary version: the storage version, or `controllerVersion` if that is set. Code that
+ * iterates over all objects uses only primary versions, so that it visits each object once.
  */
 export function isStoredVersion({ apiVersion, versions }: AnyKind): boolean {
   return versions === undefined || (versions.controllerVersion ?? versions.storedVersion) === apiVersion;

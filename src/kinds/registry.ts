@@ -2,16 +2,17 @@ import { type AnyKind, isStoredVersion } from "./kind.ts";
 import { qualifiedResource } from "./meta/status_error.ts";
 
 /**
- * Looks up kinds by URL, by object, or by a name that a user types. Built-in kinds are always present. Custom kinds are
- * added and removed with their CRDs (`setCustom`), and do not slow down lookups of built-in kinds.
+ * Looks up kinds by URL path, by apiVersion and kind, or by a name that a user types. Built-in kinds are always
+ * present. Custom kinds are added and removed with their CRDs (`setCustom`), and do not slow down lookups of built-in
+ * kinds.
  */
 export class KindRegistry {
   readonly #builtIn: readonly AnyKind[];
   readonly #listeners = new Set<() => void>();
   #custom: readonly AnyKind[] = [];
   /**
-   * The API versions that extension API servers currently serve. A fallback kind is a built-in kind, such as those of
-   * metrics.k8s.io, that is hidden while an extension serves its version.
+   * The API versions that extension API servers currently serve. Some built-in kinds, such as those of metrics.k8s.io,
+   * are only fallbacks (`isFallback`). A fallback kind is hidden while its API version is in this set.
    */
   #extensionApiVersions: ReadonlySet<string> = new Set();
   #kinds: readonly AnyKind[] = [];
@@ -72,6 +73,7 @@ export class KindRegistry {
     return () => this.#listeners.delete(listener);
   }
 
+  /** Indexes a kind. Returns false if a kind with the same apiVersion and plural is already registered. */
   #add(kind: AnyKind): boolean {
     const resource = `${kind.apiVersion}/${kind.plural}`;
     if (this.#byResource.has(resource)) return false;

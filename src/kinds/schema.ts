@@ -1,8 +1,8 @@
 /**
- * Field descriptors, which record each field's JSON type, protobuf number and patch strategy. They are deliberately
- * compact: as zod objects, the 735 Kubernetes definitions used 24 to 44 MB of memory. Type checks, unknown-field
- * detection, protobuf decoding, strategic merge, field ownership, OpenAPI and TypeScript types are all derived from the
- * descriptors.
+ * Field descriptors, which record each field's JSON type, protobuf number and patch strategy. This compact format is
+ * used instead of zod, because zod schemas for the 735 Kubernetes definitions took 24 to 44 MB of memory. Type checks,
+ * unknown-field detection, protobuf decoding, strategic merge, field ownership, OpenAPI and TypeScript types are all
+ * derived from the descriptors.
  */
 export type ScalarName =
   | "string"
@@ -15,7 +15,7 @@ export type ScalarName =
   /** resource.Quantity, a string in JSON. A number is accepted and turned into a string. */
   | "quantity"
   | "intOrString"
-  /** metav1.Time, RFC 3339 in seconds. null is accepted and means absent. */
+  /** metav1.Time, an RFC 3339 time with second precision. null is accepted and means absent. */
   | "time"
   | "microTime"
   /** metav1.Duration: "1m30s". */
@@ -53,13 +53,19 @@ export interface FieldOptions {
   /** Strategic merge: the key by which the list's items are merged. "" merges a list of scalars as a set. */
   readonly patchMergeKey?: string;
   readonly patchStrategy?: "merge" | "replace" | "retainKeys" | "merge,retainKeys";
-  /** Server-side apply tracks ownership by these keys ("map"), by value ("set"), or for the whole list ("atomic"). */
+  /**
+   * How server-side apply tracks ownership: per item by `listMapKeys` ("map"), per value ("set"), or for the whole list
+   * ("atomic").
+   */
   readonly listType?: "map" | "set" | "atomic";
   readonly listMapKeys?: readonly string[];
   readonly mapType?: "atomic" | "granular";
   /** The default in the published OpenAPI definition, if it has one. */
   readonly default?: unknown;
-  /** The field's feature gate, if it is off by default. The field is then decoded and dropped, as in Kubernetes. */
+  /**
+   * Set if the field is behind a feature gate that is off by default, and names that gate. Such a field is decoded and
+   * then dropped, as in Kubernetes.
+   */
   readonly disabledGate?: string;
 }
 
@@ -68,7 +74,9 @@ export interface Field<T extends Type = Type, Required extends boolean = boolean
   readonly of: T | (() => T);
   readonly required: Required;
   /**
-   * The path of protobuf field numbers from the enclosing message. The path has several numbers if Go inlines a struct.
+   * The protobuf field number, as a path from the enclosing message. A field of a struct that Go inlines in JSON has
+   * several numbers: [2, 1] is field 1 inside field 2. The path is empty for fields that are not in the protobuf
+   * message, such as apiVersion and kind.
    */
   readonly number: readonly number[];
   readonly options: FieldOptions;
@@ -154,7 +162,10 @@ type FieldValue<F> = F extends Field<infer T, boolean> ? Infer<T> : never;
 type RequiredKeys<Fields> = { [K in keyof Fields]: Fields[K] extends Field<Type, true> ? K : never }[keyof Fields];
 type OptionalKeys<Fields> = Exclude<keyof Fields, RequiredKeys<Fields>>;
 
-/** The TypeScript type of a descriptor's JSON. For an optional field, absent and undefined are equivalent. */
+/**
+ * The TypeScript type of the JSON values that a descriptor describes. For an optional field, absent and undefined are
+ * equivalent.
+ */
 export type Infer<T> =
   T extends Message<infer Fields>
     ? { -readonly [K in RequiredKeys<Fields>]: FieldValue<Fields[K]> } & {

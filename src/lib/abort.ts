@@ -1,7 +1,7 @@
 /**
  * Returns a child controller that is aborted when `signal` is aborted. Use it instead of `AbortSignal.any` for
- * long-lived signals. On Bun, a signal from `AbortSignal.any` retains its listeners until it is aborted. They leak if
- * that never happens, as when the simulator kills a process.
+ * long-lived signals. On Bun, a signal from `AbortSignal.any` keeps its listeners until it is aborted, so the listeners
+ * leak if it is never aborted. This happens, for example, when a simulation test kills a simulated process.
  */
 export function abortedWith(signal: AbortSignal): AbortController {
   const child = new AbortController();

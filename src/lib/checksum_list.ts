@@ -1,5 +1,6 @@
 /**
- * Looks up a file's checksum in sha256sum output, and returns it in lower case. Returns undefined if it is not listed.
+ * Looks up a file's checksum in sha256sum output, and returns it in lower case. Returns undefined if the file is not
+ * listed.
  */
 export function checksumInList(text: string, fileName: string): string | undefined {
   const lines = [...text.matchAll(/^([0-9a-f]{64}) [ *](.+?)\r?$/gim)];

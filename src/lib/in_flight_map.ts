@@ -1,8 +1,8 @@
 /**
  * A map of in-flight operations, keyed by numbers that usually increase. Use it instead of a Map that has thousands of
- * insertions and deletions per second. JavaScriptCore's Map and Set retain deleted entries, and thus everything that a
- * request allocated, until the next full garbage collection. Minor collections then free almost nothing and get slower
- * each time.
+ * insertions and deletions per second. JavaScriptCore's Map and Set retain deleted entries until the next full garbage
+ * collection. That keeps the memory of finished requests alive. Minor collections then free almost nothing and get
+ * slower each time.
  */
 export class InFlightMap<Item> {
   #numbers: number[] = [];
@@ -12,7 +12,7 @@ export class InFlightMap<Item> {
     return this.#items.length;
   }
 
-  /** Adds an item. `number` must not be in the map yet. */
+  /** Adds an item. `key` must not be in the map yet. */
   add(number: number, item: Item): void {
     const index = this.#indexOf(number);
     this.#numbers.splice(index, 0, number);
@@ -36,12 +36,12 @@ export class InFlightMap<Item> {
     this.#items = [];
   }
 
-  /** Returns a copy of the items, sorted by number. */
+  /** Returns a copy of the items, sorted by key. */
   list(): readonly Item[] {
     return [...this.#items];
   }
 
-  /** The index of the first entry whose number is at least `number`. */
+  /** Returns the index of `key`. For a missing key, returns the index at which it would be inserted. */
   #indexOf(number: number): number {
     let [low, high] = [0, this.#numbers.length];
     while (low < high) {

@@ -76,6 +76,7 @@ export function formatIp({ family, value }: IpNumber): string {
 export interface Network extends IpNumber {
   /** The first address. */
   readonly value: bigint;
+  /** The prefix length in bits. */
   readonly length: number;
   /** The address as written, which may have host bits set. */
   readonly address: IpNumber;
@@ -106,7 +107,10 @@ function isIpv4Mapped({ family, value }: IpNumber): boolean {
   return family === "IPv6" && value >> 32n === 0xffffn;
 }
 
-/** Returns validation errors for an address that parses but is ambiguous, because programs interpret it differently. */
+/**
+ * Returns a validation error for an IPv4-mapped IPv6 address. Such an address is ambiguous, because programs interpret
+ * it differently.
+ */
 export function ambiguousIpProblems(text: string): string[] {
   const ip = text.includes(":") ? parseIp(text) : undefined;
   return ip !== undefined && isIpv4Mapped(ip) ? ["must not be an IPv4-mapped IPv6 address"] : [];

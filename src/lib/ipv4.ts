@@ -1,7 +1,7 @@
 /** IPv4 addresses as unsigned 32-bit numbers. See ip.ts for code that must also handle IPv6. */
 
 /**
- * Parses a dotted-decimal address, or returns undefined if the text is not one. Octets with leading zeros are rejected
+ * Parses a dotted-decimal address, or returns undefined if the text is invalid. Octets with leading zeros are rejected
  * by default, because some parsers read them as octal. With `allowLeadingZeros` they are read as decimal.
  */
 export function parseIpv4(text: string, { allowLeadingZeros = false } = {}): number | undefined {
@@ -16,7 +16,7 @@ export function ipv4ToNumber(address: string): number {
   return ipv4Octets(address).reduce((sum, octet) => sum * 256 + octet, 0);
 }
 
-/** Returns the octets, in network byte order, of an address that is known to be valid. */
+/** Returns the octets of an address, in network byte order. The address must be valid. */
 export function ipv4Octets(address: string): number[] {
   return address.split(".").map(Number);
 }

@@ -28,7 +28,10 @@ type Operand =
   | { readonly type: "path"; readonly root: "@" | "$"; readonly steps: readonly Step[] }
   | { readonly type: "value"; readonly value: unknown };
 
-/** Outside a filter, "@" and "$" both mean the current value (the item, inside a range), as in kubectl. */
+/**
+ * A part of a parsed template. Paths store no root, because outside a filter both "@" and "$" mean the current value,
+ * as in kubectl. Inside a {range}, the current value is the current item.
+ */
 type Node =
   | { readonly type: "text"; readonly text: string }
   | { readonly type: "path"; readonly steps: readonly Step[] }
@@ -132,7 +135,8 @@ class Parser {
         const [quote, start] = [this.#text[this.#at], this.#at];
         if (quote === '"' || quote === "'") nodes.push({ type: "text", text: this.#quoted() });
         else nodes.push({ type: "path", steps: this.#path().steps });
-        // A path stops at characters such as ")", which are invalid here.
+        // Fail if nothing was consumed. This happens at a stray character such as ")", which ends a path but cannot
+        // start a new path.
         if (this.#at === start) this.#fail("needs a path");
         this.#skipSpaces();
       }
@@ -284,7 +288,10 @@ function render(nodes: readonly Node[], value: unknown, root: unknown, allowMiss
   return text;
 }
 
-/** Returns the values that a {range} iterates over: the items if the path matched one array, otherwise the matches. */
+/**
+ * Returns the values that a {range} iterates over. If the path matched a single array, these are the array's items.
+ * Otherwise they are the matches themselves.
+ */
 function rangeItems(found: readonly unknown[]): readonly unknown[] {
   const [only] = found;
   return found.length === 1 && Array.isArray(only) ? only : found;

@@ -1,4 +1,7 @@
-/** PEM (RFC 7468). As in Go's encoding/pem, text between blocks and malformed blocks are skipped. */
+/**
+ * Reads and writes PEM (RFC 7468). Like Go's encoding/pem, the reader skips malformed blocks and any text between
+ * blocks.
+ */
 
 export interface PemBlock {
   /** For example, "CERTIFICATE". */

@@ -8,5 +8,8 @@ export function fieldOf(value: unknown, ...path: readonly string[]): unknown {
   return path.reduce((parent, key) => (isRecord(parent) ? parent[key] : undefined), value);
 }
 
-/** The list at a path of keys. A missing value gives an empty list, and any other value a list of one. */
+/**
+ * Returns the list at a path of keys. Returns an empty list if the value is missing, and wraps any other value in a
+ * one-element list.
+ */
 export const listAt = (value: unknown, ...path: readonly string[]): unknown[] => [fieldOf(value, ...path) ?? []].flat();

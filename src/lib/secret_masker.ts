@@ -1,21 +1,29 @@
-/** Shorter values are not masked, because variables also hold ordinary words such as "true" and "error". */
+/** The minimum length of a masked value. Shorter values are often ordinary words such as "true" and "error". */
 const defaultMinLength = 6;
 
 type Replacement = readonly [secret: string, placeholder: string];
 
 /** Hides secret values in logs and messages. */
 export class SecretMasker {
-  /** Longest secret first, so that a secret that contains another is masked completely. */
+  /**
+   * Sorted longest first. If one secret contains a shorter secret, the longer secret is then still masked completely.
+   */
   readonly #replacements: readonly Replacement[];
 
-  /** Replaces secrets with "***". Each line of a secret is masked separately, because a log can prefix every line. */
+  /**
+   * Replaces secrets with "***". Each line of a secret is masked separately, because a log may add a prefix to every
+   * line, and the whole secret would then not match.
+   */
   static forLogs(secrets: readonly string[], minLength = defaultMinLength): SecretMasker {
     const lines = new Set(secrets.flatMap((secret) => secret.split("\n")).map((line) => line.trim()));
     const replacements = [...lines].map((line): Replacement => [line, "***"]);
     return new SecretMasker(replacements, minLength);
   }
 
-  /** Replaces each variable's value with `${NAME}`, so that an error that quotes a value shows what to correct. */
+  /**
+   * Replaces each variable's value with `${NAME}`. An error message then names the variable to correct, without
+   * revealing its value.
+   */
   static forMessages(variables: Readonly<Record<string, string>>): SecretMasker {
     const replacements = Object.entries(variables).map(([name, value]): Replacement => [value, `\${${name}}`]);
     return new SecretMasker(replacements, defaultMinLength);

@@ -55,8 +55,8 @@ export function tarHeader(entry: TarHeader): Uint8Array {
   const mode = entry.type === "symlink" ? 0o777 : entry.mode;
   const longNameBlocks: Uint8Array[] = [];
   /**
-   * Adds a GNU long-name entry, for a path or link target that does not fit in the header. Returns "" as the value for
-   * the header's own field.
+   * Adds a GNU long-name entry for a path ("L") or link target ("K") that does not fit in the header. Returns "", which
+   * the caller writes into the regular header field.
    */
   const addLongName = (kind: "L" | "K", text: string) => {
     const bytes = encoder.encode(`${text}\0`);
@@ -96,7 +96,7 @@ function concatenate(parts: readonly Uint8Array[]): Uint8Array {
 }
 
 export interface ReadEntry extends TarHeader {
-  /** Set if the entry is a hard link to the earlier entry `target`. A hard link has no content. */
+  /** True if the entry is a hard link. `target` is then the path of an earlier entry, and there is no content. */
   readonly isHardLink?: true;
   /** The entry's content. It can be read only until the next entry is requested. */
   readonly content: AsyncIterable<Uint8Array>;
@@ -118,7 +118,8 @@ export async function* readTar(
   const chunks = archive[Symbol.asyncIterator]();
   let buffered: Uint8Array = new Uint8Array();
   /**
-   * Yields the next `part.left` bytes. Decrements `part.left` as it goes, so that a later call can read the remainder.
+   * Yields the next `section.remainingBytes` bytes, and decrements that count as it goes. If the caller stops early, a
+   * later call can read the rest.
    */
   async function* take(part: { left: number }): AsyncGenerator<Uint8Array> {
     while (part.left > 0) {
@@ -167,6 +168,7 @@ export async function* readTar(
     if (!Number.isSafeInteger(size)) throw new Error("not a tar archive: an entry's size is not a number");
     const flag = readTextField(156, 1);
     const padding = tarPadding(size).length;
+    // These entries describe the next entry: a GNU long path (L), a GNU long link target (K), or a pax header (x).
     if (flag === "L" || flag === "K" || flag === "x") {
       if (size > 1 << 20) throw new Error("a name in the archive is longer than 1 MiB");
       const extended = decoder.decode(await readBytes(size)).replace(/\0+$/, "");

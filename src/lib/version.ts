@@ -14,7 +14,10 @@ export function isOlderRelease(version: string, other: string): boolean {
   return difference !== undefined && difference < 0;
 }
 
-/** Encodes a Wherry version as the build metadata of a Kubernetes version, which cannot contain another plus sign. */
+/**
+ * Encodes a Wherry version as the build metadata that follows the "+" in a Kubernetes version. Build metadata cannot
+ * contain a plus sign, so that sign becomes a dot.
+ */
 export const versionMetadata = (version: string): string => `wherry.${version.replace("+", ".")}`;
 
 /** Extracts the Wherry version from a Node's kubeletVersion. Returns undefined if the node does not run Wherry. */

@@ -1,5 +1,6 @@
 /**
- * The kubelet's `/configz`: the node's settings as a KubeletConfiguration. Fields without an equivalent are omitted.
+ * The kubelet's `/configz`: the node's settings as a KubeletConfiguration. Fields without an equivalent in Wherry are
+ * omitted.
  */
 import { formatQuantity, quantityOf } from "../kinds/machinery/quantity.ts";
 import type { RuntimeVersion } from "./container/runtime.ts";

@@ -16,7 +16,7 @@ export interface ShutdownSettings {
    * the pods restart after the next boot.
    */
   readonly graceSeconds: number;
-  /** The final part of `graceSeconds`, which is reserved for critical pods. */
+  /** The number of seconds at the end of `graceSeconds` that are reserved for terminating critical pods. */
   readonly criticalSeconds: number;
 }
 
@@ -28,7 +28,7 @@ export interface ShutdownOptions {
   pods(): readonly Observed<Pod>[];
   /** Terminates the pod, and marks it as failed. */
   failPod(uid: string, failure: PodFailure): void;
-  /** Called when `problem` has changed, which affects the node's readiness. */
+  /** Called when `GracefulShutdown.notReadyReason` has changed, which affects the node's readiness. */
   onProblemChanged(): void;
 }
 

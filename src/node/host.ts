@@ -30,9 +30,9 @@ export interface PodFiles {
   /** Reads the first `limit` bytes. Undefined if the file does not exist. */
   readFile(path: string, limit: number): Promise<Uint8Array | undefined>;
   /**
-   * Reads a file below `base`, safely even if containers modify `base` concurrently. Returns undefined if the file does
-   * not exist. Throws if a symlink points outside `base`, or if the file is not a regular file of at most `limit`
-   * bytes.
+   * Reads a file below `base`. This is safe even if containers modify `base` concurrently. Returns undefined if the
+   * file does not exist. Throws if a symlink points outside `base`, or if the file is not a regular file of at most
+   * `limit` bytes.
    */
   readInside(base: string, path: string, limit: number): Promise<Uint8Array | undefined>;
   /** Lists the names in a directory. Empty if the directory does not exist. */
@@ -53,23 +53,23 @@ export interface PodFiles {
    */
   mountNetwork(type: "nfs", source: string, target: string, options: readonly string[]): Promise<void>;
   /**
-   * Bind-mounts the directory `source`, without the mounts below it, at `target`, which is created. Does nothing if
-   * that directory is already mounted there. After a failure `target` does not exist.
+   * Creates `target` and bind-mounts the directory `source` there. Mounts below `source` are not included. Does nothing
+   * if `source` is already mounted at `target`. After a failure, `target` does not exist.
    */
   bindMount(source: string, target: string, options: readonly string[]): Promise<void>;
   /** Whether `path` itself is a mount point. */
   isMounted(path: string): Promise<boolean>;
   /**
-   * Recursively gives the group ownership and read-write access, which new files inherit. If `onRootMismatch` is true
-   * and `path` itself already has the right group and mode, the recursion is skipped, because a volume may hold
-   * millions of files.
+   * Recursively makes `group` the owning group, with read-write access. New files inherit the group. If
+   * `onRootMismatch` is true and `path` itself already has the right group and mode, the recursion is skipped, because
+   * a volume may hold millions of files.
    */
   applyFsGroup(path: string, group: number, onRootMismatch: boolean): Promise<void>;
   /** Unmounts `path` and removes the mount point, but never any contents. A missing path is not an error. */
   unmount(path: string): Promise<void>;
   /**
-   * Bind-mounts `path` below `base` at `target`, replacing any earlier mount. Throws if a symlink points outside
-   * `base`, which containers may modify concurrently. Missing directories are created with the mode of `base`.
+   * Bind-mounts `base`/`path` at `target`, replacing any earlier mount. This is safe even if containers modify `base`
+   * concurrently. Throws if a symlink points outside `base`. Missing directories are created with the mode of `base`.
    */
   mountInside(base: string, path: string, target: string): Promise<void>;
   /**
@@ -77,7 +77,7 @@ export interface PodFiles {
    * even if the host's root mount is private.
    */
   shareMounts(path: string): Promise<void>;
-  /** Whether later mounts below the path can propagate into a container that mounts it. */
+  /** Whether a container that mounts `path` can see mounts that the host creates below `path` later. */
   receivesMountPropagation(path: string): Promise<boolean>;
   /** Moves a directory together with the mounts below it. A missing directory is not an error. */
   moveDirectory(from: string, to: string): Promise<void>;
@@ -118,9 +118,9 @@ export interface Dialer {
 /** Detects and delays a host shutdown. */
 export interface ShutdownInhibitor {
   /**
-   * Resolves when the host starts to shut down, and delays the shutdown until `release`, for at most `seconds`. The
-   * result's `seconds` is the granted delay, which can be shorter. Resolves to undefined if the host does not announce
-   * shutdowns, or if `signal` is aborted.
+   * Resolves when the host starts to shut down, and delays the shutdown until `release` is called, for at most
+   * `seconds`. The result's `seconds` is the granted delay, which can be shorter. Resolves to undefined if the host
+   * does not announce shutdowns, or if `signal` is aborted.
    */
   waitForShutdown(
     seconds: number,
@@ -147,7 +147,10 @@ export interface HostInfo {
   readonly systemUuid: string;
   readonly bootId: string;
   readonly hostName: string;
-  /** The text of a resolv.conf whose nameservers pods can reach, which excludes a loopback stub resolver. */
+  /**
+   * The text of the resolv.conf to use for pods. It lists no loopback stub resolver, because pods cannot reach such a
+   * resolver.
+   */
   readonly resolvConf: string;
   /** The text of /etc/hosts, for host-network pods. */
   readonly hosts: string;

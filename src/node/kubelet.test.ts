@@ -21,8 +21,8 @@ describe("a pod that is bound to the node", () => {
     await node.createPod("web", { containers: [web] });
     const before = node.clock.monotonicMs();
     await node.until(() => node.isReady("web"), "a ready pod");
-    // All other steps run in parallel, so starting the pod takes no longer than one sandbox start plus one container
-    // start.
+    // The pod must start within the time of one sandbox start plus one container start, because the rest of its setup
+    // runs in parallel with those two steps.
     expect(node.clock.monotonicMs() - before).toBeLessThan(350);
     const status = node.pod("web")?.status;
     expect(status?.phase).toBe("Running");
@@ -79,6 +79,7 @@ describe("a pod that is bound to the node", () => {
     await node.clock.advance(60_000);
     node.start();
     await node.clock.advance(60_000);
+    // The format is "NAME/ATTEMPT STATE", where ATTEMPT counts the container's restarts.
     expect(node.containers()).toEqual(["web/0 running"]);
     const readyCondition = node.pod("web")?.status.conditions?.find(({ type }) => type === "Ready");
     expect(readyCondition).toMatchObject({ status: "True", lastTransitionTime: transition });
@@ -413,8 +414,10 @@ describe("a pod that is bound to the node", () => {
         message: "unknown service",
         body: new Uint8Array(body),
       });
+    // gRPC status 12 is UNIMPLEMENTED.
     respond(12);
     await node.until(() => eventText().includes("does not implement the grpc health protocol"), "the missing method");
+    // gRPC status 0 is OK. The protobuf body [8, 2] means NOT_SERVING, and [8, 1] means SERVING.
     respond(0, 8, 2);
     await node.until(
       () => eventText().includes('service unhealthy (responded with "NOT_SERVING")'),

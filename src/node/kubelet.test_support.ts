@@ -1,4 +1,4 @@
-/** Runs a kubelet on a simulated host with a small in-memory API, in virtual time. */
+/** Runs a kubelet on a simulated host with a small in-memory API, in virtual time. The node is named "boat". */
 
 import { Client } from "../client/client.ts";
 import { Informer } from "../client/informer.ts";
@@ -33,6 +33,7 @@ export class NodeInTest {
   readonly docker: SimDocker;
   readonly network: SimPodNetwork;
   readonly files = new SimPodFiles();
+  /** Called by the eviction manager to free the resources of image builds. Tests can replace it. */
   reclaimBuilds = async (_resource: "memory" | "disk"): Promise<boolean> => false;
   /** The host's resolv.conf. */
   resolvConf = simHostInfo.resolvConf;
@@ -48,6 +49,7 @@ export class NodeInTest {
   readonly http = new Map<string, number>();
   readonly power = new SimShutdownInhibitor();
   settings: NodeSettings = defaultNodeSettings;
+  /** Stands in for the Service proxy. The kubelet waits for the proxy to drain a pod before it stops the containers. */
   endpointGate: EndpointGate = { waitUntilDrained: () => Promise.resolve() };
   kubelet: Kubelet | undefined;
   #stop = new AbortController();

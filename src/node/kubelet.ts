@@ -64,6 +64,7 @@ export function createKubelet(options: KubeletOptions): Kubelet {
   const meters = new KubeletMeters(clock);
   const runtime = meteredRuntime(options.runtime, clock, meters.runtime);
   const ready = Promise.withResolvers<void>();
+  // The signal that was passed to `run`. Until `run` is called, an aborted signal is the placeholder.
   let runSignal = AbortSignal.abort();
   let runtimeProblem: string | undefined = "container runtime is down: it has not responded yet";
 
@@ -178,7 +179,8 @@ export function createKubelet(options: KubeletOptions): Kubelet {
     runtimeProblem = reachable ? undefined : `container runtime is down: ${why}`;
     if (reachable) {
       log.info("the container runtime is reachable");
-      // A Docker restart may have reset the FORWARD chain and stopped containers.
+      // Set up the network and sync all pods again, because a Docker restart may have reset the iptables FORWARD chain
+      // and stopped containers.
       network.start(runSignal);
       stats.forgetDockerRoot();
       workers.retryAll();
@@ -204,6 +206,7 @@ export function createKubelet(options: KubeletOptions): Kubelet {
       log.warn("cannot remove broken log symlinks", { error: describeError(error) });
     });
     const { nodeIp, podCidr, podNetworkMode: mode, mayRoam } = options;
+    // `mayRoam` is true if this node's address may change or be behind NAT.
     const localEndpoint = { nodeIp, podCidr, ...(mayRoam ? { mayRoam } : {}) };
     await Promise.all([
       runtimeCache.run(signal),

@@ -12,6 +12,7 @@ export interface KubeletApiSources {
   pods(): readonly Observed<Pod>[];
   readonly stats: KubeletStats;
   readonly runtime: Pick<ContainerRuntime, "imageStatus" | "listImages" | "version">;
+  /** The node's record of the images that Wherry pulled. */
   readonly origins: ImageOrigins;
   readonly config: ConfigzSources;
 }

@@ -209,6 +209,7 @@ describe("after a failure on the host, the kubelet", () => {
     expect(warnings()).toHaveLength(2);
     node.network.restoreError = undefined;
     await node.until(() => problemCondition() === undefined, "no condition", 10_000);
+    // The Service proxy reports its problems through `endpointGate`. They set the same condition.
     node.endpointGate = { ...node.endpointGate, problem: () => "Services do not follow" };
     await node.until(() => problemCondition()?.message === "Services do not follow", "the proxy's problem", 10_000);
   });

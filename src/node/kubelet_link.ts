@@ -27,6 +27,7 @@ export interface LinkOptions extends KubeletApiSources {
   readonly runtime: ContainerRuntime;
   readonly runtimeCache: RuntimeCache;
   readonly dialer: Dialer;
+  /** Delays the start of a one-off container until its client has attached, so that no output is lost. */
   readonly attachGate: AttachGate;
   readonly clock: Clock;
   /** Maps a mirror pod's UID to its static pod's UID. Other UIDs are returned unchanged. */
@@ -57,7 +58,10 @@ export class PodLink {
     return { ...pod, uid: this.#options.localUid(pod.uid) };
   }
 
-  /** The container's instances, newest first. Throws StatusError if this node has no such pod or container. */
+  /**
+   * Returns the container's instances (one Docker container per run), newest first. Throws StatusError if this node has
+   * no such pod or container.
+   */
   #instances(pod: PodIdentity, container: string): ObservedContainer[] {
     const podObject = this.#options.pod(pod.uid);
     const instances = instancesOf(this.#options.runtimeCache.forPod(pod.uid), container);
@@ -90,8 +94,8 @@ export class PodLink {
   }
 
   /**
-   * Finds the instance that the status's `lastState` refers to. While a container waits to restart, that is its newest
-   * instance.
+   * Finds the instance for `logs --previous`, which is the instance in the status's `lastState`. This is not always the
+   * second newest: while the container waits to restart, `lastState` refers to the newest instance.
    */
   #previousInstance(
     pod: PodIdentity,

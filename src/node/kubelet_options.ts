@@ -30,17 +30,22 @@ import type { PausedContainers } from "./probes/handlers.ts";
 import type { StoragePlugin } from "./volumes/storage_plugin.ts";
 
 export interface KubeletOptions {
+  /** Frees disk space by purging the deleted volumes that Wherry still keeps. */
   readonly emptyTrash?: EvictionOptions["emptyTrash"];
+  /** Frees the memory or disk space that image builds use. */
   readonly reclaimBuilds?: EvictionOptions["reclaimBuilds"];
   readonly client: Client;
-  /** Set only on a server node: an admin client, which is allowed to set the Node's role and any label or taint. */
+  /**
+   * An admin client, which is allowed to set the Node's role and any label or taint. Set only on a server (control
+   * plane) node.
+   */
   readonly serverClient?: Client | undefined;
   /** An informer for this node's pods. The caller must run it. */
   readonly pods: Informer<Pod>;
   readonly runtime: ContainerRuntime;
   /**
-   * Returns the last monotonic time at which the pod was frozen. Volume fencing freezes a pod when this node's lease on
-   * one of the pod's volumes has expired. Failed probes do not kill a frozen pod.
+   * Returns the last monotonic time at which the pod was frozen. A pod is frozen if it uses a volume whose lease this
+   * node has lost, so that it cannot write to that volume. Failed probes do not kill a frozen pod.
    */
   readonly lastFrozenMs?: (podUid: string) => number | undefined;
   /** Tracks the containers that a backup or a snapshot has paused, so that their probes do not fail. */
@@ -61,8 +66,9 @@ export interface KubeletOptions {
   readonly resolvConf: () => Promise<string>;
   readonly kernelFiles: KernelFiles;
   readonly disks: DiskStats;
+  /** The interface to the Service proxy, used to wait until a terminating pod gets no new connections. */
   readonly endpointGate: EndpointGate;
-  /** Absent if NetworkPolicies are not enforced. */
+  /** The interface to NetworkPolicy enforcement. Absent if NetworkPolicies are not enforced. */
   readonly policies?: PolicyGate;
   /** Absent if there are no other nodes to fetch images from. */
   readonly imagePeers?: ImagePeers;
@@ -82,7 +88,7 @@ export interface KubeletOptions {
   readonly clusterCidr: string;
   readonly serviceCidr: string;
   readonly podNetworkMode: PodNetworkMode;
-  /** True on an agent node, whose address may change or be behind NAT. */
+  /** True if this node's address may change or be behind NAT. Set on agent (worker) nodes. */
   readonly mayRoam?: boolean;
   readonly mtu?: number;
   /** The IP of the cluster DNS, if there is one. */

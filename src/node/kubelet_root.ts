@@ -43,12 +43,13 @@ export class KubeletRoot {
     await files.makeDirectory(this.path, 0o755);
     // Migrate the pod directories from their location in earlier versions.
     await files.moveDirectory(`${this.#dataDir}/pods`, this.podsDir);
-    // Restrict the directory to root, because the Secret files inside may be world-readable if a pod requests that.
+    // Allow only the root user into this directory, because a pod may request world-readable Secret files.
     await files.makeDirectory(this.podsDir, 0o700);
     for (const directory of [this.pluginsDir, this.pluginRegistryDir, this.devicePluginsDir, this.podResourcesDir])
       await files.makeDirectory(directory, 0o750);
     const sharingMounts = files.shareMounts(this.path);
-    // If sharing fails, drivers cannot mount volumes. Still mount the tmpfs, so that Secrets are not written to disk.
+    // Defer an error from `shareMounts` until the end. That error only stops drivers from mounting volumes, and the
+    // tmpfs is still needed to keep Secrets off the disk.
     await sharingMounts.catch(() => undefined);
     await files.makeDirectory(this.#tmpfsDir, 0o700);
     await files.mountTmpfs(this.#tmpfsDir, undefined);

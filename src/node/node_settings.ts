@@ -25,7 +25,7 @@ export interface NodeSettings {
   /** The eviction thresholds and image garbage collection settings. */
   readonly eviction: EvictionSettings;
   readonly reserved: Reserved;
-  /** The two parts of `reserved`, for `/configz`. */
+  /** `reserved`, split into `--system-reserved` and `--kube-reserved`. Reported by `/configz`. */
   readonly reservedBy?: { readonly system: Reserved; readonly kube: Reserved };
   readonly maxPods: number;
   /** From `--node-label`. */

@@ -33,6 +33,7 @@ export interface KubeletComponents
     | "terminatingPods"
   > {
   readonly images: ImageExchange;
+  /** Records which images Wherry pulled from a registry. */
   readonly origins: ImageOrigins;
   pressures(): readonly PressureCondition[];
   isShuttingDown(): boolean;

@@ -1,7 +1,7 @@
 /**
- * Computes which clients NetworkPolicies admit through an Ingress or a Gateway. The kernel cannot enforce policies on
- * proxied traffic, because it sees the node as the source, and the node is always allowed. The ingress proxy therefore
- * checks the client's IP against the same rules. This file does no I/O.
+ * Computes which clients may reach a pod through an Ingress or a Gateway, according to NetworkPolicies. The kernel
+ * cannot enforce policies on proxied traffic, because it sees the node as the source, and the node is always allowed.
+ * The ingress proxy therefore checks the client's IP against the same rules. This file does no I/O.
  */
 
 import { matchesSelector } from "../kinds/meta/label_selector.ts";
@@ -38,7 +38,8 @@ export function admittedClients(inputs: Inputs): AdmittedClients {
       .flatMap(({ spec }) => rulesOf(spec, "ingress"))
       .filter(({ ports }) => ports.length === 0 || ports.some((portSpec) => matchesPort(portSpec, pod, port)));
     const peers = rules.flatMap((rule) => rule.peers);
-    // A policy that admits the ingress controller admits all of its clients.
+    // If a policy allows the pods of a well-known ingress controller, such as ingress-nginx, all clients of the proxy
+    // are allowed.
     const selectsController = (peer: Peer) => selectedControllers(peer, pod.namespace, inputs.namespaces).length > 0;
     if (rules.some((rule) => rule.peers.length === 0) || peers.some(selectsController)) return undefined;
     const cidrsFor = (family: IpFamily) =>
@@ -46,8 +47,8 @@ export function admittedClients(inputs: Inputs): AdmittedClients {
         rangeToCidrs(range, family),
       );
     const [ipv4, ipv6] = [cidrsFor("IPv4"), cidrsFor("IPv6")];
-    // Treat "0.0.0.0/0" as all clients, including IPv6 clients, because pods have only IPv4 addresses. This does not
-    // apply if the policies list specific IPv6 blocks.
+    // Pods have only IPv4 addresses, so a policy with "0.0.0.0/0" is meant to allow everyone. Allow IPv6 clients too,
+    // unless the policies list specific IPv6 CIDRs.
     if (ipv4[0] === "0.0.0.0/0" && (ipv6.length === 0 || ipv6[0] === "::/0")) return undefined;
     return [...ipv4, ...ipv6];
   };

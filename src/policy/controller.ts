@@ -17,20 +17,21 @@ import type { NodeNetwork, PolicyLink } from "./policy_view.ts";
 import { ReferencedObjects, type ReferencedObjectsOptions } from "./referenced_objects.ts";
 
 export interface PolicyControllerOptions extends ReferencedObjectsOptions {
+  /** The interface through which rules are written to the kernel. */
   readonly link: PolicyLink;
   readonly node: NodeNetwork;
   /** The cluster DNS address, if the nodes serve DNS. */
   readonly clusterDns?: string | undefined;
   /**
    * Called once the policies have been listed, and after every change. `addresses` are the IPs of all pods with ingress
-   * restrictions, and `admitted` returns the clients that a pod admits.
+   * restrictions. `admitted` looks up the client CIDRs that may reach a given pod and port.
    */
   readonly onRestrictedPods?: ((addresses: ReadonlySet<string>, admitted: AdmittedClients) => void) | undefined;
   /** Changes within this many milliseconds are applied together. */
   readonly coalesceMs?: number;
 }
 
-/** Descriptions of the kernel state that was restored, and of what could not be applied. */
+/** `restored` describes the kernel rules that were re-created. `problems` explains why policies are not enforced. */
 export interface RestoreResult {
   readonly restored: readonly string[];
   readonly problems: readonly string[];
@@ -53,6 +54,7 @@ export class PolicyController {
   readonly #limitEvents: LimitEvents;
   readonly #localPods = new Map<string, LocalPod>();
   readonly #waiters = new Set<{ readonly generation: number; readonly resolve: () => void }>();
+  /** Watches the objects that policies refer to, such as pods and namespaces. Undefined while there are no policies. */
   #referencedObjects: ReferencedObjects | undefined;
   /** A counter that is incremented on each change of the observed state. */
   #observedGeneration = 1;
@@ -60,7 +62,7 @@ export class PolicyController {
   #appliedGeneration = 0;
   #wake: () => void = () => {};
   #problem: string | undefined;
-  /** Serializes calls to the PolicyLink. */
+  /** The most recently queued kernel call. Each new call waits for it, so that calls never overlap. */
   #lastCall: Promise<unknown> = Promise.resolve();
 
   constructor(options: PolicyControllerOptions) {
@@ -133,7 +135,7 @@ export class PolicyController {
     ]);
   }
 
-  /** Forgets a local pod that no longer has its address. */
+  /** Forgets a local pod after its IP has been released. */
   releasePod(podUid: string): void {
     if (this.#localPods.delete(podUid) && this.#referencedObjects !== undefined) this.#markChanged();
   }

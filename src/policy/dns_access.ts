@@ -15,7 +15,7 @@ const portNames = { udp: "dns", tcp: "dns-tcp" } as const;
 
 type Namespaces = ReadonlyMap<string, Readonly<Record<string, string>>>;
 
-/** Returns the protocols over which these egress policies block a pod's DNS queries. */
+/** Returns the protocols (UDP, TCP) for which these egress policies do not allow DNS queries. */
 export function blockedDnsProtocols(
   policies: readonly DeepReadonly<NetworkPolicy>[],
   clusterDns: string,

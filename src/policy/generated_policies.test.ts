@@ -25,6 +25,8 @@ const pod = (host: number, namespace: string, labels: Record<string, string>) =>
   address: `10.42.0.${host}`,
 });
 
+// Wherry generates a NetworkPolicy for each Compose service. If a user's policy selects the same pod, the generated
+// policy allows only the pods that share both a Compose network and the namespace.
 test.each([
   ["db-networks", serviceLabels],
   ["db-run-1", oneOffLabels],
@@ -54,6 +56,7 @@ test.each([
     return {
       kernel: hosts(rules.filter((rule) => rule !== "drop").flatMap((rule) => [...sources(rule)])),
       proxy: hosts(admittedClients(inputs)("10.42.0.1", 80)),
+      // The nft set "nameless" lists the pods whose DNS queries are blocked.
       hasDns: !sets.get("nameless")?.elements.has("10.42.0.1 . udp"),
     };
   };

@@ -1,7 +1,7 @@
 /**
- * Limits the NetworkPolicies that Wherry generates for Compose services. Policies are additive, so a generated policy
- * could allow traffic that the user's policy is meant to block. If both select a pod, the generated policy is limited
- * to members of the service's Compose networks in the same namespace.
+ * Narrows the NetworkPolicies that Wherry generates for Compose services. Policies are additive, so a generated policy
+ * could allow traffic that a user's policy is meant to block. So if both select a pod, the generated policy allows only
+ * peers that are in the same namespace and on one of the service's Compose networks.
  */
 
 import { composeProjectLabel, runLabel } from "../additions/wherry_api/deploy/compose_label.ts";
@@ -12,7 +12,8 @@ type Policy = DeepReadonly<NetworkPolicy>;
 type Peer = DeepReadonly<NetworkPolicyPeer>;
 
 /**
- * Returns true for a policy that compose/networks.ts or `wherry compose run` created, in this or an earlier release.
+ * Whether Wherry generated the policy, for a Compose service or for `wherry compose run`. Also recognizes policies from
+ * earlier releases.
  */
 export function isGenerated({ metadata, spec }: Policy): boolean {
   const labels = spec?.podSelector?.matchLabels ?? {};
@@ -20,11 +21,10 @@ export function isGenerated({ metadata, spec }: Policy): boolean {
   return labels[composeProjectLabel] !== undefined && metadata?.name === `${labels["app.kubernetes.io/name"]}-networks`;
 }
 
-/** Returns true if the policies for one pod and direction include both generated and user policies. */
 export const isLimited = (podPolicies: readonly Policy[]): boolean =>
   podPolicies.some(isGenerated) && !podPolicies.every(isGenerated);
 
-/** Returns the policies to enforce for one pod and direction, with the generated policies limited if necessary. */
+/** Returns the policies to enforce for one pod and direction, with the generated policies narrowed if necessary. */
 export function enforcedPolicies(podPolicies: readonly Policy[]): readonly Policy[] {
   return isLimited(podPolicies)
     ? podPolicies.map((policy) => (isGenerated(policy) ? limitToComposeNetworks(policy) : policy))

@@ -1,8 +1,8 @@
 /**
  * Extends egress rules to Wherry's ingress proxy. The proxy runs on the nodes, but NetworkPolicies are usually written
- * for clusters where the ingress controller is a pod. So an egress rule also allows the proxy if it allows one of
- * these:
- * - the address that the pod connects to
+ * for clusters where the ingress controller is a pod. So a pod may connect to the proxy if an egress rule allows either
+ * of these:
+ * - the node or Gateway IP that the pod connects to
  * - the pods of ingress-nginx or Traefik
  */
 
@@ -29,7 +29,8 @@ export interface ProxyInputs {
 }
 
 /**
- * The address to which a node DNATs connections to its own ingress ports. The port is unchanged (see proxy/DESIGN.md).
+ * The proxy's internal address. Each node DNATs connections for its ingress ports to this address, and keeps the port
+ * (see proxy/DESIGN.md).
  */
 export const proxyAddress = "169.254.43.1";
 
@@ -59,8 +60,8 @@ const knownControllers = [
 ];
 
 /**
- * Returns true if a selector-based peer in a policy of `ownNamespace` selects the pod. If the pod's namespace does not
- * exist, typical labels are assumed for it.
+ * Whether the peer's selectors match the pod. `ownNamespace` is the policy's namespace. The pod may be one of
+ * `knownControllers`, whose namespace need not exist. In that case, typical namespace labels are assumed.
  */
 export function selectsPod(
   { namespaceSelector, podSelector = {} }: Peer,
@@ -83,8 +84,8 @@ export function selectedControllers(peer: Peer, ownNamespace: string, namespaces
 }
 
 /**
- * Returns the nft rules that allow traffic to the proxy, for an egress rule of a policy in `namespace`. They supplement
- * the rules from `ruleText`.
+ * Converts an egress rule into the nft rules that allow traffic to the proxy. `namespace` is the policy's namespace.
+ * The ordinary nft rules are built in rule_text.ts.
  */
 export function proxyRuleText({ peers, ports }: PolicyRule, namespace: string, inputs: ProxyInputs): string[] {
   const allowsPort = (wanted: number | string) =>

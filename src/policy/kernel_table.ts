@@ -1,6 +1,6 @@
 /**
- * Renders a PolicyView as an nft script: either the complete table, or the difference between two views. This file does
- * no I/O: kernel_policies.ts runs the script.
+ * Renders a PolicyView (the desired NetworkPolicy rules) as an nft script: either the complete table, or the difference
+ * between two views. This file does no I/O: kernel_policies.ts runs the script.
  */
 import { formatIp, parseCidr } from "../lib/ip.ts";
 import type { NodeNetwork, PolicySet, PolicyView } from "./policy_view.ts";
@@ -14,7 +14,7 @@ const table = `ip ${policyTable}`;
  */
 export const removeTableScript = `table ${table}\ndelete table ${table}\n`;
 
-/** The connection mark bit that the Service rules set on connections that must be masqueraded. */
+/** The connection mark bit that means "masquerade this connection". The Service rules set it. */
 const masqueradeMark = "0x4000";
 
 /**
@@ -38,9 +38,12 @@ function gateways({ podCidr, clusterCidr }: NodeNetwork): { readonly own: string
  * Renders the base chains. Established connections and their replies are accepted, so a new policy does not break
  * existing connections.
  *
- * If a connection to a pod on another node will be masqueraded, the other node cannot see the real source. This node
- * therefore applies the destination's ingress rules itself. It then uses its gateway IP as the source, which tells the
- * other node that the rules were already checked.
+ * Masquerading hides a connection's real source from the destination pod's node. For a masqueraded connection, this
+ * node therefore checks the destination pod's ingress rules itself. It then uses its gateway IP as the source, which
+ * tells the other node that the rules were already checked.
+ *
+ * The set "selves" lets a pod reach its own IP. The chain "to_names" handles DNS queries, and the set "nameless" lists
+ * the pods that may not use DNS.
  */
 function baseChains({ podCidr, clusterCidr, bridge }: NodeNetwork): string {
   const { own: ownGatewayIp, any: fromAnyGateway } = gateways({ podCidr, clusterCidr, bridge });

@@ -23,7 +23,7 @@ export class LimitEvents {
     this.#events = new EventRecorder({ ...options, component: "network-policy" });
   }
 
-  /** Reports each pod once, and again only if the policies that select it change. */
+  /** Records the warning once per pod, and again only if the set of policies that select the pod changes. */
   update(policies: PolicyInputs["policies"], pods: readonly Observed<Pod>[]): void {
     const previouslyReported = this.#reported;
     this.#reported = new Set();

@@ -20,7 +20,9 @@ export interface PolicyPod {
   readonly labels: Labels;
   readonly address: string;
   readonly ports: readonly NamedPort[];
-  /** Whether the pod runs on this node, which then enforces both its ingress and its egress rules. */
+  /**
+   * Whether the pod runs on this node. Egress rules are enforced only for local pods, and ingress rules for all pods.
+   */
   readonly isLocal: boolean;
 }
 
@@ -80,7 +82,8 @@ export function policyView({ node, clusterDns, frontends, policies, pods, namesp
   const sets = new Map<string, PolicySet>(ruleSets.sets);
   for (const direction of directions)
     sets.set(direction, { type: "ipv4_addr : verdict", elements: verdicts[direction] });
-  // "selves" lets a pod reach its own IP. "nameless" lists the pods and protocols for which DNS is blocked.
+  // The nft set "selves" lets a pod reach its own IP. The nft set "nameless" lists the pods and protocols for which DNS
+  // is blocked.
   sets.set("selves", { type: "ipv4_addr . ipv4_addr", elements: selfPairs });
   sets.set("nameless", { type: "ipv4_addr . inet_proto", elements: blockedDns });
   return { node, sets, chains };

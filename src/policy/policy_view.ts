@@ -1,7 +1,7 @@
 /**
- * The desired kernel state for NetworkPolicies: nft sets and maps, which depend on pods, and chains, which depend on
- * policies. Chains and most sets are named after a hash of their rules or selector. A diff between two views therefore
- * only adds or removes whole chains, sets and set elements.
+ * The desired nftables state for NetworkPolicies. The sets and maps depend on the pods, and the chains depend on the
+ * policies. Each chain is named after a hash of its rules, and most sets after a hash of their selector. An update
+ * therefore never edits a chain: it only adds or removes chains, sets and set elements.
  */
 export interface PolicyView {
   readonly node: NodeNetwork;

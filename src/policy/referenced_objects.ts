@@ -22,8 +22,8 @@ export interface ReferencedObjectsOptions {
 }
 
 /**
- * Watches the objects that policies refer to: pods, namespaces, Nodes and Gateways. The watches use memory, so they run
- * only while policies exist.
+ * Watches the objects that NetworkPolicies refer to: pods, namespaces, Nodes and Gateways. The watches use memory, so
+ * they run only while policies exist.
  */
 export class ReferencedObjects {
   readonly pods: Informer<Pod>;
@@ -56,11 +56,12 @@ export class ReferencedObjects {
       gatewayFrontends(gateway),
     ]);
     this.#gatewayClasses = watch(new Informer(gatewayClassKind, options), ({ spec }) => spec.controllerName);
-    // Do not wait for Gateways to sync. A user can replace the Gateway CRD, so that informer may never sync. Missing
-    // Gateways are safe, because they only make the rules stricter.
+    // Do not wait for the Gateway informer, which may never sync if a user has replaced the Gateway CRD. It is safe to
+    // go on without Gateways, because the rules then allow less traffic, not more.
     this.synced = Promise.all([this.pods.synced, this.#namespaces.synced, this.#nodes.synced]);
   }
 
+  /** The IPs and ports at which Ingresses and Gateways are served. */
   get frontends(): Frontend[] {
     const isServed = ({ spec }: Observed<Gateway>) =>
       this.#gatewayClasses.get(undefined, spec.gatewayClassName)?.spec.controllerName === gatewayController;

@@ -13,11 +13,14 @@ export interface PolicyRule {
   readonly ports: readonly DeepReadonly<NetworkPolicyPort>[];
 }
 
-/** Provides the nft sets that a rule refers to. Each method returns a set's name. */
+/** Provides the nft sets that a rule refers to. */
 export interface RuleSets {
-  /** The set of the addresses of all pods that `peer` selects in a policy of `namespace`. */
+  /**
+   * Returns the name of the set that holds the IPs of the pods that `peer` selects. `namespace` is the policy's
+   * namespace.
+   */
   pods(peer: DeepReadonly<NetworkPolicyPeer>, namespace: string): string;
-  /** The set of (pod address, port number) pairs for a named port. */
+  /** Returns the name of the set that holds the (pod IP, port number) pairs for a named port. */
   namedPort(protocol: string, name: string): string;
 }
 
@@ -30,8 +33,8 @@ export function peerKey(peer: DeepReadonly<NetworkPolicyPeer>, namespace: string
 }
 
 /**
- * Returns nft rules that end in "return" for the allowed traffic. The list is empty if the rule allows nothing, for
- * example because all of its addresses are of another family.
+ * Converts a NetworkPolicy rule to nft rules. Each nft rule matches some allowed traffic and has the verdict "return".
+ * The list is empty if nothing is allowed, for example because the rule lists only IPv6 addresses.
  */
 export function ruleText(
   direction: Direction,

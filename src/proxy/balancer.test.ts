@@ -14,7 +14,7 @@ function createBalancer(count: number, affinitySeconds = 0) {
   );
   return { subject: loadBalancer, time };
 }
-/** Picks `times` endpoints, and returns their numbers as one string, such as "0120". */
+/** Calls `pick` repeatedly, and joins the last octets of the picked IPs into one string, such as "0120". */
 const picks = (loadBalancer: Balancer, times: number, client = "c") =>
   Array.from({ length: times }, () => loadBalancer.pick(client)?.address.split(".")[3]).join("");
 

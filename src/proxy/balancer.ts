@@ -48,10 +48,9 @@ export class Balancer<E extends EndpointAddress = EndpointAddress> {
   }
 
   /**
-   * Replaces the endpoints. An `affinitySeconds` of 0 disables session affinity.
-   *
-   * If any endpoint was removed, returns the time of the most recent `pick`. No connection was assigned to the removed
-   * endpoint after that time. Otherwise returns -Infinity.
+   * Replaces the endpoints. An `affinitySeconds` of 0 disables session affinity. Returns the latest time at which a
+   * removed endpoint can have been picked, which is the time of the last `pick`. Returns -Infinity if no endpoint was
+   * removed.
    */
   setEndpoints(endpoints: readonly E[], affinitySeconds = 0): number {
     const previousEndpoints = this.#endpoints;

@@ -21,10 +21,13 @@ import type { HostListeningPort, ProxyLink, ProxyState } from "./state.ts";
 
 const silentLog: Log = { debug() {}, info() {}, warn() {}, error() {}, with: () => silentLog };
 
-/** A fake link to the proxy process. A test can make it delay or reject the acknowledgement of a state. */
+/** A fake connection to the proxy process, which records each desired state that the controller sends. */
 class FakeLink implements ProxyLink {
   readonly states: ProxyState[] = [];
   acknowledged = 0;
+  /**
+   * Whether a state is acknowledged immediately ("prompt"), only after `release` ("hold"), or not at all ("reject").
+   */
   mode: "prompt" | "hold" | "reject" = "prompt";
   #held: (() => void)[] = [];
 

@@ -36,8 +36,8 @@ export interface ProxyControllerOptions extends RuleOptions {
   /** The settings of the ingress proxy. If absent, the defaults apply. */
   readonly httpSettings?: HttpSettings;
   /**
-   * If true, the proxy's first state is not sent until `setRestrictedPods` is called, because a state sent earlier
-   * would bypass NetworkPolicies.
+   * If true, the controller does not configure the proxy until `setRestrictedPods` has been called. An earlier
+   * configuration would bypass NetworkPolicies.
    */
   readonly hasNetworkPolicies?: boolean;
   /** The TCP ports on which this server listens. Pods cannot use them as host ports. */
@@ -91,18 +91,18 @@ export function startProxyController(options: ProxyControllerOptions, signal: Ab
 
 const zoneLabel = "topology.kubernetes.io/zone";
 /**
- * The size limit of the routes, measured after the address ranges of their NetworkPolicies are copied into them. This
- * leaves 8 MiB of a control message for Services and DNS.
+ * The size limit of the HTTP routes, including the address ranges that NetworkPolicies add to them. A message to the
+ * proxy can hold 32 MiB, so 8 MiB remain for Services and DNS.
  */
 const maxRestrictedStateBytes = 24 * 1024 * 1024;
 const initialBackoffMs = 100;
 const maxBackoffMs = 5000;
 /**
- * The number of consecutive failures after which a problem is reported. With backoff, these take three seconds, so a
- * normal restart of the proxy process is not reported.
+ * The number of consecutive failures after which a problem is reported. With backoff, reaching this count takes three
+ * seconds, so a normal restart of the proxy process is not reported.
  */
 const persistentFailureCount = 6;
-/** How often to check whether a host process has started listening on a port that a pod uses as a host port. */
+/** How often to check for new conflicts between pods' host ports and processes on the host. */
 const listeningPortsPollMs = 30_000;
 
 /** A pending call of `waitUntilDrained`. */
@@ -151,7 +151,7 @@ class Controller implements ProxyController {
   #lastSentState: ProxyState | undefined;
   /** The number of consecutive failed attempts, and the cause of the latest. */
   #failures: { readonly count: number; readonly cause: string } | undefined;
-  /** The namespaces that were last logged as exceeding `maxRestrictedStateBytes`. */
+  /** The namespaces that were last logged as exceeding `maxHttpRoutesBytes`. */
   #oversizedNamespaces = "";
   #wake: () => void = () => {};
 
@@ -234,7 +234,8 @@ class Controller implements ProxyController {
 
   async run(): Promise<void> {
     const { clock, log, pods, coalesceMs = 3 } = this.#options;
-    // A state built from partially synced caches would remove rules that still work from before the restart.
+    // Wait for all caches. The proxy keeps its rules while the controller restarts, and a state built from partial data
+    // would remove rules that are still needed.
     await Promise.all([
       this.#services.synced,
       this.#slices.synced,
@@ -334,12 +335,15 @@ class Controller implements ProxyController {
     this.#setRoutedEndpoints(routedEndpoints(routes?.forwardedPorts ?? [], serviceCidr));
     const services = this.#observedServices.current();
     const podHostPorts = await this.#hostPorts(services.onAllAddresses);
+    // These ports belong to host processes, so the proxy must not forward them.
     const keptPorts = podHostPorts.exemptPorts;
     this.#reportServiceProblems(services.problems);
+    // `services.named` holds the Services' DNS records.
     const dnsState = this.#dns?.current(services.named, this.#ownDnsAddresses());
     const http = routes && withSharedCas(this.#httpState(routes, services.listeners, podHostPorts.listeners));
     const otherClusterIps = [...this.#otherClusterIps.values()].sort();
     const extrasJson = JSON.stringify([podHostPorts.listeners, keptPorts, http, otherClusterIps]);
+    // `ownEndpoints` are the IPs of the endpoints on this node.
     const { listeners, ownEndpoints, healthChecks } = services;
     const appliedServices = this.#appliedServices;
     const areServicesUnchanged =
@@ -373,7 +377,7 @@ class Controller implements ProxyController {
     for (const waiter of this.#waiters) this.#resolveIfDrained(waiter);
   }
 
-  /** Stores the endpoints of the Service ports that Gateway routes forward to, and recomputes the affected Services. */
+  /** Stores the endpoints that Gateway routes assign to Service ports, and recomputes the affected Services. */
   #setRoutedEndpoints(routed: RoutedEndpoints): void {
     for (const key of [...this.#routedEndpoints.keys(), ...routed.keys()]) this.#observedServices.recompute(key);
     this.#routedEndpoints = routed;
@@ -461,7 +465,10 @@ class Controller implements ProxyController {
   }
 }
 
-/** Whether a listener or a DNS record in the state points to the address. */
+/**
+ * Whether a listener or a DNS record (`names`) in the state points to the address. A listener's `inside` field lists
+ * its endpoints for clients inside the cluster.
+ */
 function routesTo(state: ProxyState | undefined, address: string): boolean {
   const hasAddress = (endpoint: { readonly address: string }) => endpoint.address === address;
   return (
@@ -477,8 +484,8 @@ const nodeAddresses = ({ status }: Observed<Node>) =>
   (status.addresses ?? []).flatMap(({ address = "" }) => (parseIpv4(address) === undefined ? [] : address));
 
 /**
- * Merges the Service and host listeners, sorted by key. If a load balancer already uses a port on all addresses, a
- * NodePort with the same number is omitted.
+ * Merges the Service listeners and host port listeners, sorted by key. A key that ends in "/all" marks a load balancer
+ * port on all of the node's addresses. Such a port replaces a NodePort with the same number.
  */
 function withHostListeners(serviceListeners: readonly Listener[], hostListeners: readonly Listener[]): Listener[] {
   const portOf = ({ frontend, protocol }: Listener) => `${frontend.port}/${protocol}`;

@@ -27,6 +27,8 @@ test("repeats endpoints in proportion to their backend's weight", () => {
 });
 
 test("marks the ports of Wherry servers and host processes as unavailable", () => {
+  // The node's condition reports conflicts on ports 22, 80 and 8080, but only port 22 should stay blocked. The proxy
+  // always retries port 80, and the node's annotations show that no process listens on port 8080 anymore.
   const message = [22, 80, 8080].map((port) => `port ${port} is in use by x (process 1)`).join("; ") + portAdvice;
   const node = stored<Node>({
     metadata: { name: "a", annotations: reportAnnotations({ ports: ["22/TCP", "80/TCP", "9000/TCP"], networks: [] }) },

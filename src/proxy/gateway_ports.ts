@@ -14,8 +14,8 @@ import type { EndpointAddress } from "./state.ts";
 export type RoutedEndpoints = ReadonlyMap<string, ReadonlyMap<string, readonly EndpointAddress[]>>;
 
 export function routedEndpoints(ports: readonly ForwardedPort[], serviceCidr: string): RoutedEndpoints {
-  // An endpoint that rejects every connection. No Service has the Service CIDR's network address, and the kernel
-  // rejects traffic to unused addresses in that CIDR.
+  // An endpoint that rejects every connection. It uses the first address of the Service CIDR, which is never assigned.
+  // The kernel rejects traffic to unassigned addresses in that CIDR.
   const rejectEndpoint = { address: serviceCidr.split("/")[0] ?? "", port: 9 };
   const byService = new Map<string, Map<string, readonly EndpointAddress[]>>();
   for (const port of ports) {
@@ -26,7 +26,10 @@ export function routedEndpoints(ports: readonly ForwardedPort[], serviceCidr: st
   return byService;
 }
 
-/** The minimum number of slots to divide among the backends. With 100, weights are accurate to about 1%. */
+/**
+ * The minimum number of slots (entries in the endpoint list) to divide among the backends. With 100 slots, weights are
+ * accurate to about 1%.
+ */
 const minSlots = 100;
 
 const gcd = (a: number, b: number): number => (b === 0 ? a : gcd(b, a % b));
@@ -61,9 +64,11 @@ export function weightedEndpoints(
 }
 
 /**
- * Returns the ports that the proxy found in use by a host process, each with its error message. A port stays in the
- * result while the Node's report of its host's listening ports includes it, so that the proxy does not take the port
- * while that process restarts. Ports 80 and 443 are excluded: the proxy takes them as soon as they are free.
+ * Returns the ports that the proxy could not open because a host process uses them, each with its error message.
+ *
+ * A port stays in the result for as long as the Node reports it as a listening port. This stops the proxy from taking
+ * the port while the host process restarts. Ports 80 and 443 are excluded, because the proxy should take them as soon
+ * as they are free.
  */
 export function portsOfHostProcesses(node: Observed<Node> | undefined): Map<number, string> {
   if (node === undefined) return new Map();
@@ -75,7 +80,10 @@ export function portsOfHostProcesses(node: Observed<Node> | undefined): Map<numb
 
 const isIngressPort = (port: number) => port === 80 || port === 443;
 
-/** Marks the listeners whose port belongs to Wherry's servers or to a process of the host. */
+/**
+ * Marks a listener as unavailable if a Wherry server or a host process uses its port. `serverPorts` are the local
+ * server's ports, and `reservedPorts` includes the ports of all servers.
+ */
 export function withUnavailablePorts(
   state: HttpState,
   node: Observed<Node> | undefined,

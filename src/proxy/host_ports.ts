@@ -22,8 +22,12 @@ export interface HostPortOptions {
    * Service. Undefined on a node that serves no Ingresses or Gateways.
    */
   readonly reservedPorts?: ReadonlySet<string> | undefined;
+  /** The sockets on which host processes listen. */
   readonly listeningPorts?: readonly HostListeningPort[] | undefined;
-  /** Service listeners on all addresses of the node. Host processes take precedence over them. */
+  /**
+   * Service listeners that use their port on all addresses of the node. If a host process listens on the same port,
+   * that process keeps its traffic.
+   */
   readonly onAllAddresses?: readonly Listener[] | undefined;
 }
 
@@ -40,8 +44,8 @@ export interface HostPorts {
   /** The host ports that are not forwarded. */
   readonly rejected: RejectedHostPort[];
   /**
-   * Host processes' sockets that share a port number with a forwarded port. Connections to these sockets' addresses are
-   * not forwarded.
+   * The sockets of host processes that are exempt from forwarding. For example, a resolver on 127.0.0.53:53 stays
+   * reachable even if a pod has host port 53.
    */
   readonly exemptPorts: HostListeningPort[];
 }
@@ -49,7 +53,7 @@ export interface HostPorts {
 /**
  * Computes the host port listeners of the pods that have an IP and have not terminated. A host port is rejected if it
  * would intercept:
- * - a port of the Wherry server, because the pod could then not be deleted;
+ * - a port of the Wherry server, because the API would become unreachable, even for deleting the pod;
  * - a port of a host process, such as the SSH server that an administrator needs for repairs;
  * - a Service's address, because the pod would get that traffic while the Service has no endpoints.
  */
@@ -89,6 +93,7 @@ export function hostPorts(
           listeners.push({
             key,
             protocol,
+            // The frontend type "nodePort" means all addresses of the node, and "clusterIP" means any single address.
             frontend: isWildcard
               ? { type: "nodePort", port: hostPort }
               : { type: "clusterIP", address: hostIP, port: hostPort },

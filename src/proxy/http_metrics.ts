@@ -3,14 +3,19 @@ import type { Family, Labels, Sample } from "../lib/prometheus_text.ts";
 /** Metrics of one Ingress or Gateway route since the proxy started. */
 export interface HttpMetrics {
   readonly requests: number;
-  /** Request counts by the first digit of the status. Index 0 counts clients that disconnected before the response. */
+  /**
+   * Request counts by status class: index 2 counts 2xx responses, and so on. Index 0 counts requests whose client
+   * disconnected before the response, which are exported with the label code="gone".
+   */
   readonly classes: readonly number[];
   /** The bytes received in request bodies. Like `sentBytes`, it excludes headers. */
   readonly receivedBytes: number;
   readonly sentBytes: number;
   /** The total duration of all requests. */
   readonly durationMs: number;
-  /** Non-cumulative counts for each of `durationBounds`, plus one overflow bucket. */
+  /**
+   * The histogram of request durations: a non-cumulative count for each of `durationBounds`, plus one overflow bucket.
+   */
   readonly durations: readonly number[];
 }
 

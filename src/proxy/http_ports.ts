@@ -29,6 +29,7 @@ const pollIntervalMs = 30_000;
  */
 export function withHttpPortStatus(link: ProxyLink, options: HttpPortsOptions, signal: AbortSignal): ProxyLink {
   const { log, clock } = options;
+  // The ports in the last applied state, joined into a string to detect changes. Empty if there are no ports.
   let portsKey = "";
   let lastReportedKey = "";
   let inFlight: Promise<void> | undefined;
@@ -63,19 +64,21 @@ export function withHttpPortStatus(link: ProxyLink, options: HttpPortsOptions, s
     async apply(state: ProxyState) {
       await link.apply(state);
       const { listeners = [], hasForwardedPorts } = state.http ?? {};
+      // Forwarded ports are the TCP and UDP ports of Gateways. They have no HTTP listener, but still need the
+      // condition.
       const newPortsKey = [...listeners.map(({ port }) => port), ...(hasForwardedPorts ? ["forwarded"] : [])].join();
       if (newPortsKey === portsKey) return;
       portsKey = newPortsKey;
-      // A check that is already in flight may have read the status before this state was applied, so check again after
-      // it.
+      // A check that is in flight may have read the status before this state was applied. Wait for that check, then run
+      // another.
       void (inFlight?.then(tryCheck) ?? tryCheck());
     },
   };
 }
 
 /**
- * Returns a function that lists the ports of host processes, excluding the proxy's own HTTP ports. A pod or Service may
- * take over the proxy's ports, so that users can run another Ingress controller.
+ * Returns a function that lists the ports of host processes. The proxy's own HTTP ports are left out, because a pod or
+ * Service is allowed to take them over. This lets users run another Ingress controller.
  */
 export function portsOfOtherProcesses(
   listeningPorts: () => Promise<readonly HostListeningPort[]>,

@@ -22,6 +22,7 @@ export interface DnsOptions {
   readonly domain: string;
   /** The nameserver address that pods use. */
   readonly address: string;
+  /** The DNS zones whose queries are forwarded to other nameservers. */
   readonly forwards: readonly ForwardedZone[];
   readonly namespaces: Informer<Namespace>;
   readonly nodes: Informer<Node>;
@@ -70,8 +71,8 @@ export class ObservedDns {
   }
 
   /**
-   * Returns the current DNS records, as the same object if nothing has changed. `nodeAddresses` are this node's
-   * additional DNS server addresses.
+   * Returns the current DNS records. If nothing has changed, returns the same object as the previous call.
+   * `nodeAddresses` are addresses of this node on which the DNS server also listens.
    */
   current(services: readonly NamedService[], nodeAddresses: readonly string[]): ClusterRecords {
     const { domain, address, namespaces, nodes, forwards } = this.#options;
@@ -136,7 +137,7 @@ function recordsIn({ data = {} }: Observed<ConfigMap>): StaticRecords {
   return mergeRecords(parts);
 }
 
-/** Returns the record that resolves a node's name to its IP, as k3s provides. */
+/** Returns the record that resolves a node's name to its IP. k3s provides the same record. */
 function nodeHost({ metadata, status }: Observed<Node>): HostEntry | undefined {
   const address = status.addresses?.find(({ type }) => type === "InternalIP")?.address;
   return address === undefined ? undefined : { address, names: [metadata.name] };

@@ -18,12 +18,15 @@ import type { HealthCheck, Listener } from "./state.ts";
 /** The proxy configuration that is derived from all Services. An unchanged field keeps its object identity. */
 export interface ServicesView {
   readonly listeners: readonly Listener[];
-  /** Additional listeners on all addresses of the node. Host processes take precedence over them. */
+  /**
+   * Additional listeners that use their port on all addresses of the node. If a host process listens on the same port,
+   * that process keeps its traffic.
+   */
   readonly onAllAddresses: readonly Listener[];
   /** The IPs of the endpoints on this node. */
   readonly ownEndpoints: readonly string[];
   readonly healthChecks: readonly HealthCheck[];
-  /** The Services' DNS records. */
+  /** The DNS records of the Services: one `NamedService` for each Service that has a DNS name. */
   readonly named: readonly NamedService[];
   /** Parts of Services' configuration that cannot be applied. */
   readonly problems: readonly ServiceProblem[];
@@ -31,7 +34,7 @@ export interface ServicesView {
 
 export interface ServiceProblem {
   readonly service: Observed<Service>;
-  /** The event's reason. */
+  /** The reason of the Kubernetes Event that reports this problem. */
   readonly reason: string;
   readonly message: string;
 }
@@ -115,8 +118,8 @@ export class ObservedServices {
   }
 
   /**
-   * Call when the set of pods that NetworkPolicies restrict has changed. Recomputes only the Services that use the
-   * userspace proxy, because no others are affected.
+   * Marks the Services that use the userspace proxy (`relay`) for recomputation. Call this when a pod starts or stops
+   * being restricted by a NetworkPolicy. Such a change does not affect other Services.
    */
   recomputeRelayed(): void {
     for (const service of this.#services.list())
@@ -138,7 +141,8 @@ export class ObservedServices {
     this.#changedKeys.clear();
     if (staleFields.size === 0) return this.#view;
     if (this.#sortedKeys.length !== this.#results.size || this.#sortedKeys.some((key) => !this.#results.has(key)))
-      // Append a colon, as listener keys do, so that the listeners end up sorted by key too.
+      // A listener's key starts with its Service's key and a colon. Sort with that colon, so that the concatenated
+      // listeners are sorted too.
       this.#sortedKeys = [...this.#results.keys()].sort((a, b) => (`${a}:` < `${b}:` ? -1 : 1));
     const oldView = this.#view;
     const concatField = <P extends keyof ServicesView>(field: P): ServicesView[P][number][] => {

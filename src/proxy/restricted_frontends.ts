@@ -16,7 +16,10 @@ export class Frontends {
 
   constructor(listeners: readonly Listener[], nodeAddresses: readonly string[], restrictedPodIps: ReadonlySet<string>) {
     this.#nodeAddresses = new Set(nodeAddresses);
+    // `addressed` collects the frontends that have a specific address, as "ADDRESS:PORT".
     const [addressed, nodePorts]: [string[], number[]] = [[], []];
+    // `inside` lists the endpoints that the node itself reaches, if they differ from `endpoints`. `otherPorts` marks a
+    // catch-all listener, which has no specific port.
     for (const { key, protocol, frontend, endpoints, inside = endpoints, otherPorts } of listeners) {
       if (protocol !== "TCP" || otherPorts || !inside.some(({ address }) => restrictedPodIps.has(address))) continue;
       if (frontend.type === "clusterIP") {
@@ -24,14 +27,15 @@ export class Frontends {
         this.#pods.set(`${frontend.address}:${frontend.port}`, inside);
       } else {
         nodePorts.push(frontend.port);
-        // Skip host ports. Unlike a node port, a host port does not lead to the same pods on every node.
+        // Record the pods only for a real node port, whose key ends in "/node". A host port has the same frontend type,
+        // but forwards to a different pod on each node.
         if (key.endsWith("/node")) this.#pods.set(`${frontend.port}`, inside);
       }
     }
     this.forProxy = { addressed, nodePorts, nodeAddresses: nodeAddresses.toSorted() };
   }
 
-  /** The restricted pods that `endpoint` forwards to, or else the endpoint itself. */
+  /** Returns the pods behind `endpoint` if it is a restricted frontend. Otherwise returns just `endpoint`. */
   podsBehind(endpoint: EndpointAddress): readonly EndpointAddress[] {
     const { address, port } = endpoint;
     const behindNodePort = this.#nodeAddresses.has(address) ? this.#pods.get(`${port}`) : undefined;

@@ -4,7 +4,10 @@ import { Frontends } from "./restricted_frontends.ts";
 import { applyRoutePolicies } from "./route_policies.ts";
 import type { Listener } from "./state.ts";
 
-/** The clients that each pod admits. Names stand in for pod IPs, and a pod that is not listed is unrestricted. */
+/**
+ * The client CIDRs that each pod's NetworkPolicies admit. Names are used in place of pod IPs. The pod "open" is not
+ * listed, so it admits all clients.
+ */
 const admittedClientsByPod: Record<string, string[]> = { closed: [], office: ["192.0.2.0/24"], desk: ["192.0.2.7/32"] };
 
 const backend = (...pods: string[]): HttpBackend => ({

@@ -1,4 +1,7 @@
-/** Restricts each route to the clients that its pods' NetworkPolicies admit. Other clients get 403. */
+/**
+ * Enforces NetworkPolicies on Ingress and Gateway routes. A client gets 403 unless the policies of the backend pods
+ * admit it.
+ */
 
 import type { HttpBackend, HttpFilter, HttpRoute, HttpState } from "../ingress/http_state.ts";
 import type { Frontends } from "./restricted_frontends.ts";
@@ -15,18 +18,19 @@ export function applyRoutePolicies(
     endpoints.flatMap((endpoint) => frontends?.podsBehind(endpoint) ?? endpoint);
   const restrictFilter = (filter: HttpFilter): HttpFilter => {
     if (!("backend" in filter)) return filter;
-    // An authentication subrequest is sent on the client's behalf. Check the client, so that auth-url cannot bypass a
-    // pod's policy.
+    // The filter sends an authentication subrequest on the client's behalf. Restrict its backend too, so that the
+    // auth-url annotation cannot be used to bypass a pod's policy.
     if (filter.type !== "mirror") return { ...filter, backend: restrictBackend(filter.backend) };
-    // The client is not checked for a mirrored request, so mirror only to pods without a policy.
+    // The proxy does not check the client's IP when it mirrors a request, so mirror only to pods without a policy.
     const endpoints = podsOf(filter.backend).filter(
       ({ address, port }) => admittedClients(address, port) === undefined,
     );
     return { ...filter, backend: { ...filter.backend, endpoints } };
   };
   /**
-   * Adds source filters to a backend. A request can go to any of its pods, so every pod must admit the client. Pods
-   * that admit no client at all are removed from the backend, unless that would remove every pod.
+   * Adds client IP allowlists ("sources" filters) to a backend. A request can go to any of its pods, so every pod must
+   * admit the client. Pods that admit no client at all are removed from the backend, unless that would remove every
+   * pod.
    */
   const restrictBackend = (backend: HttpBackend): HttpBackend => {
     const pods = podsOf(backend).map((endpoint) => ({

@@ -208,6 +208,8 @@ describe("serviceListeners", () => {
     };
     const slices = [slice("web", [{ ...endpoint("10.42.0.5"), nodeName: "a" }])];
     const listenerOn = (nodeName: string) => proxyListeners([service("web", spec)], slices, { nodeName })[1];
+    // A listener's `inside` field lists the endpoints for in-cluster clients. `isSilent` means that packets are dropped
+    // instead of rejected.
     const inside = [{ address: "10.42.0.5", port: 8080 }];
     expect(listenerOn("a")).toMatchObject({ exposure: "local", endpoints: inside, inside });
     expect(listenerOn("a")).not.toHaveProperty("isSilent");
@@ -252,6 +254,8 @@ describe("serviceListeners", () => {
     const web = service("web", { type: "NodePort", ports: [{ port: 80, nodePort: 30080 }] });
     const isForwarded = (...record: string[]) =>
       proxyListeners([web], [], { recordedServerPorts: new Set(record) }).some(({ key }) => key.endsWith("/node"));
+    // "http:PORT" reserves a port for Ingresses and Gateways. "http:PORT@NAMESPACE" exempts a namespace that used it
+    // first.
     expect(isForwarded("http:30080/TCP", "http:30080/TCP@other")).toBe(false);
     expect(isForwarded("http:30080/TCP", "http:30080/TCP@default")).toBe(true);
   });
@@ -262,6 +266,7 @@ describe("serviceListeners", () => {
       externalIPs: ["192.0.2.8"],
       ports: [{ port: 6443 }, { name: "b", port: 80 }],
     });
+    // The leader lists the granted ports in the message of the Service's PortsHeld condition.
     const forwardedFrontends = (message?: string) => {
       const conditions =
         message === undefined
@@ -511,6 +516,7 @@ describe("a load balancer on all addresses", () => {
   };
 
   test("preserves the client's address if all pods are on this node", () => {
+    // The exposure "host" preserves the source IP, and "outside" masquerades it.
     expect(listenersOf("192.0.2.1", ["a"])).toMatchObject([
       { frontend: { type: "nodePort", port: 80 }, exposure: "host" },
     ]);

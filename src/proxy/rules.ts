@@ -23,11 +23,13 @@ export interface RuleOptions extends NodeTopology {
   /** The server's TCP ports on this node. A Service that intercepted them would make the API unreachable. */
   readonly serverPorts?: readonly number[] | undefined;
   /**
-   * The ports of all Wherry servers, as the leader recorded them on the `kubernetes` Service. Undefined until the
-   * leader has recorded the ports of all Services.
+   * The ports that are reserved for Wherry's servers, Ingresses and Gateways. The leader records them on the
+   * `kubernetes` Service, after it has granted all other Services their ports. Undefined until then.
    */
   readonly recordedServerPorts?: ReadonlySet<string> | undefined;
-  /** The address of the built-in DNS server. A Service with this address and a selector replaces that server. */
+  /**
+   * The address of the built-in DNS server. If a Service has this address and a selector, its pods serve DNS instead.
+   */
   readonly dnsAddress?: string | undefined;
   readonly nodeIp?: string | undefined;
   /** Whether NetworkPolicies restrict ingress to the pod at `address`. */
@@ -64,9 +66,12 @@ export function serviceListeners(
 }
 
 /**
- * Returns listeners that publish the Service's ports on all addresses of this node, as Docker does. This node's IP must
- * be one of the Service's load balancer IPs, which proves that the ports are free here. A port without endpoints is
- * omitted, because its reject rule would also block a host process that listens on that port on loopback.
+ * Implements the annotation wherry.io/all-addresses: returns listeners that publish the Service's ports on all
+ * addresses of this node, as Docker does.
+ *
+ * Returns none unless this node's IP is one of the Service's load balancer IPs, because only then are the ports known
+ * to be free. Ports without endpoints are skipped. Their listeners would reject all connections, even those to a host
+ * process on loopback.
  */
 export function allAddressListeners(
   service: Observed<Service>,
@@ -106,7 +111,10 @@ function otherPortsListener(
   };
 }
 
-/** Removes the pods that NetworkPolicies restrict, because the userspace proxy hides the source IP. */
+/**
+ * Removes the pods that NetworkPolicies restrict. The userspace proxy hides the source IP, so those policies could not
+ * be enforced. `inside` lists the endpoints for in-cluster clients.
+ */
 function withoutRestrictedPods(listener: Listener, { isRestricted = () => false }: RuleOptions): Listener {
   const { endpoints, inside } = listener;
   const isUnrestricted = ({ address }: EndpointAddress) => !isRestricted(address);
@@ -154,12 +162,13 @@ function portListeners(
   const key = `${id}:${port.name ?? ""}/${protocol}`;
   const commonFields = { protocol, ...(affinitySeconds === undefined ? {} : { affinitySeconds }) } as const;
   /**
-   * The endpoints for traffic policy Local. If only other nodes have endpoints, packets are dropped instead of
-   * rejected, because the client's retry may reach another node.
+   * The endpoints for traffic policy Local. If only other nodes have endpoints, packets are dropped (`isSilent`)
+   * instead of rejected, because the client's retry may reach another node.
    */
   const localOnly =
     local.length === 0 && cluster.length > 0 ? ({ endpoints: local, isSilent: true } as const) : { endpoints: local };
-  // If all endpoints are local, replies pass through this node anyway, so the source IP can be preserved as in Docker.
+  // If all endpoints are local, replies pass through this node anyway. The source IP can then be preserved as in Docker
+  // (exposure "host") instead of masqueraded (exposure "outside").
   const isAllLocal = cluster.every(({ address }) => local.some((localEndpoint) => localEndpoint.address === address));
   const externalTraffic =
     spec.externalTrafficPolicy === "Local" && routeEndpoints === undefined
@@ -212,8 +221,8 @@ const mayUseNodePort = ({ metadata }: Observed<Service>, name: string, options: 
 type IsGranted = (address: string, port: DeepReadonly<ServicePort>) => boolean;
 
 /**
- * Returns a function that checks whether the leader has granted the Service a port on one of its external IPs or load
- * balancer IPs (see control/services/port_owners.ts).
+ * Returns a function that checks whether the Service may use a port on an external IP or load balancer IP. Services can
+ * compete for such a port, so the leader decides which Service is granted it (see control/services/port_owners.ts).
  */
 function grantChecker(service: Observed<Service>, options: RuleOptions): IsGranted {
   const { apiServer, recordedServerPorts } = options;
@@ -222,8 +231,8 @@ function grantChecker(service: Observed<Service>, options: RuleOptions): IsGrant
   return (address, port) => {
     const [name, isLoadBalancerIp] = [portName(port), loadBalancerIps.includes(address)];
     if (isServerPort(name, options) && (!isLoadBalancerIp || address === apiServer?.address)) return false;
-    // The Service's status does not list any granted ports, for example because the leader runs an earlier release that
-    // does not record them.
+    // The Service's status may not list granted ports, for example if the leader runs an earlier release. In that case,
+    // allow load balancer IPs. Allow external IPs only if the leader has not recorded the reserved ports either.
     if (grantedPorts === undefined) return isLoadBalancerIp || recordedServerPorts === undefined;
     return grantedPorts.has(frontendName(address, name)) || (isLoadBalancerIp && grantedPorts.has(name));
   };

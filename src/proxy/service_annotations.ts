@@ -4,7 +4,7 @@ import type { Observed } from "../kinds/kind.ts";
 import type { RelayOptions } from "./state.ts";
 
 interface ProxyAnnotations {
-  /** Undefined if the Service does not request the userspace proxy. */
+  /** The options for the userspace proxy. Undefined if the Service does not request that proxy. */
   readonly relay?: RelayOptions;
   /** User-facing messages about invalid values. */
   readonly problems: readonly string[];
@@ -15,7 +15,10 @@ const noAnnotations: ProxyAnnotations = { problems: [] };
 const oneOf = (choices: Readonly<Record<string, RelayOptions>>) => (value: string) =>
   Object.hasOwn(choices, value) ? choices[value] : undefined;
 
-/** For each annotation: a parser that returns undefined for an invalid value, and a description of valid values. */
+/**
+ * Maps each annotation to a parser and a description of its valid values. A parser returns undefined for an invalid
+ * value, and `{}` to select the userspace proxy with its default options.
+ */
 const parsers: Readonly<Record<string, readonly [(value: string) => RelayOptions | undefined, string]>> = {
   "wherry.io/retry-refused": [(value) => (value === "true" ? {} : undefined), '"true"'],
   "wherry.io/balance": [

@@ -65,7 +65,7 @@ export interface UsableEndpoints {
 /**
  * Selects the endpoints for each traffic policy: the ready endpoints or, if none is ready, the terminating endpoints
  * that still serve (KEP-1669). For `cluster`, the trafficDistribution hints also apply: node hints first, then zone
- * hints. Hints are used only if every ready endpoint has one and at least one matches this node.
+ * hints. Hints are ignored if any ready endpoint lacks them, or if no hint matches this node.
  */
 export function usableEndpoints(candidates: readonly Candidate[], topology: NodeTopology): UsableEndpoints {
   const ready = candidates.filter(({ state }) => state === "ready");

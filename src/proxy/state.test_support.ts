@@ -1,6 +1,6 @@
 import type { ProxyState } from "./state.ts";
 
-/** An empty first state with the default CIDRs, plus the given fields. */
+/** Returns a proxy state with the default CIDRs and no listeners, with `overrides` applied. */
 export const proxyState = (overrides: Partial<ProxyState> = {}): ProxyState => ({
   version: 1,
   generation: 1,

@@ -13,8 +13,8 @@ export interface ProxyState {
   readonly generation: number;
   readonly serviceCidr: string;
   /**
-   * The ClusterIPs from additional ServiceCIDRs. Only addresses in use are listed, so that a range that overlaps the
-   * host's network cannot cut the node off.
+   * The ClusterIPs from additional ServiceCIDRs. Individual addresses are listed instead of ranges, because a range
+   * might overlap the host's network and make the node unreachable.
    */
   readonly otherClusterIps?: readonly string[];
   readonly clusterCidr: string;
@@ -59,9 +59,11 @@ export interface HostListeningPort {
 /** A frontend (a port on one or all addresses of the node) and its endpoints. */
 export interface Listener {
   /**
-   * Identifies the listener. The format is "namespace/name:portName/TCP", plus "/node" for a node port, "/at/ADDRESS"
-   * for an external address, or "/host" for a host port, in which case the name is the pod's. The key does not depend
-   * on the endpoints.
+   * Identifies the listener, regardless of its endpoints. The format is "namespace/name:portName/TCP", with an optional
+   * suffix:
+   * - "/node" for a node port;
+   * - "/at/ADDRESS" for an external address;
+   * - "/host" for a host port, where `name` is the pod's name.
    */
   readonly key: string;
   readonly protocol: "TCP" | "UDP";
@@ -79,10 +81,11 @@ export interface Listener {
   readonly exposure?: Exposure;
   /** The endpoints that get new connections. Connections to a removed endpoint drain. */
   readonly endpoints: readonly EndpointAddress[];
-  /** With exposure "local": the endpoints for connections from pods and from the node itself. */
+  /** The endpoints for clients inside the cluster (pods and the node itself). Set only if `exposure` is "local". */
   readonly inside?: readonly EndpointAddress[];
   /**
-   * If true, packets are dropped instead of rejected while there are no endpoints. Set if other nodes have endpoints.
+   * Whether to drop packets silently instead of rejecting them. Set if the traffic policy is Local and only other nodes
+   * have endpoints.
    */
   readonly isSilent?: true;
   /** The idle timeout of sessionAffinity ClientIP. If absent, there is no session affinity. */
@@ -92,8 +95,9 @@ export interface Listener {
    */
   readonly sources?: readonly string[];
   /**
-   * If set, this listener forwards all traffic to its address that no other listener matches, on any protocol and port,
-   * to the same port of an endpoint. Its own protocol and ports are placeholders. Requires in-kernel forwarding.
+   * Marks a catch-all listener, which handles every protocol and port that has no other listener on this address.
+   * Traffic keeps its destination port, so this listener's `protocol` and port numbers are placeholders. Requires
+   * in-kernel forwarding.
    */
   readonly otherPorts?: true;
   /** Features that require the userspace proxy. If absent, the kernel forwards the traffic where it can. */
@@ -105,7 +109,7 @@ export interface Listener {
  * - "cluster": pods keep their IP, and other clients are masqueraded.
  * - "outside": all clients are masqueraded, because replies from another node must return through this one.
  * - "local" (externalTrafficPolicy Local): external clients keep their IP and reach only this node's endpoints. Pods
- * and the node reach `inside`.
+ * and the node reach the endpoints in `Listener.inside`.
  * - "host": all clients keep their IP.
  */
 export type Exposure = "cluster" | "outside" | "local" | "host";
@@ -128,7 +132,10 @@ export interface EndpointAddress {
 export interface ProxyLink {
   /** Resolves when the proxy has applied the state. The kubelet can then safely stop a removed endpoint's container. */
   apply(state: ProxyState): Promise<void>;
-  /** The status of the HTTP ports. A port with a `problem` is not open. If absent, all ports count as open. */
+  /**
+   * Returns the status of the HTTP ports. A port with a `problem` is not open. If a link does not implement this
+   * method, all ports count as open.
+   */
   status?(): Promise<{
     readonly http?: { readonly listeners: readonly { readonly port: number; readonly problem?: string }[] };
   }>;

@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 
-/** Functions with a body this short need no citation. */
+/** A function needs no citation of the Raft thesis if it has at most this many lines after its first line. */
 const trivialLines = 2;
 /** Matches the first line of a function, method or accessor as Biome formats it. */
 const functionHeadPattern = /^(?:export )?(?:async )?function (\w+)|^ {2}(?:async )?(?:get )?(#?\w+)\((?:.*\{)?$/;

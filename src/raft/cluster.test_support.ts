@@ -45,7 +45,7 @@ export interface Mutations {
   readonly appliesOutOfOrder?: boolean;
   /** The leader serves reads without consulting a quorum. */
   readonly readsWithoutQuorum?: boolean;
-  /** A starting member skips startup recovery, as if no other member knew anything about it. */
+  /** A starting member skips startup recovery, the step in which it queries its peers to detect lost writes. */
   readonly skipsRecovery?: boolean;
 }
 
@@ -57,7 +57,10 @@ export interface ClusterOptions {
   readonly reads?: "readIndex" | "lease";
   /** The IDs that are or may become witnesses (voters without data). */
   readonly witnesses?: readonly MemberId[];
-  /** Whether a witness is a process, or a record in shared storage (a register) that the members update. */
+  /**
+   * How witnesses are implemented: as a separate process, or as a record in shared storage (a register) that the
+   * members update.
+   */
   readonly witnessOn?: "process" | "register";
   /** If true, the leader sends one entry per message, and has one message in flight at a time. */
   readonly slow?: boolean;
@@ -93,8 +96,8 @@ class Member {
 }
 
 /**
- * A witness and its pending operations. A witness process runs them in order. With a shared register, the members run
- * them, in any order.
+ * A witness and its pending operations. A witness process runs the operations in order. If the witness is a shared
+ * register, each member runs its own operations, so they can interleave in any order.
  */
 class Witness {
   record: WitnessRecord = emptyWitnessRecord;
@@ -127,7 +130,7 @@ export class Cluster {
   readonly committed: string[] = [];
   readonly #leaders = new Map<number, MemberId>();
   readonly #reads = new Map<number, { readonly atLeast: number; readonly by: MemberId }>();
-  /** The completed reads, for the scripts' output. */
+  /** A description of each completed read. Scripted tests print these lines. */
   readonly completedReads: string[] = [];
   #nextRead = 1;
   readonly #options: ClusterOptions;
@@ -254,7 +257,7 @@ export class Cluster {
     const member = this.members.get(id);
     if (member?.raft === undefined) return;
     const context = this.#nextRead++;
-    // Any entry that was applied on any member may have been acknowledged to a client.
+    // The read must see every entry that any member has applied, because a client may already know of those entries.
     this.#reads.set(context, { atLeast: this.committed.length - 1, by: id });
     if (this.#mutations.readsWithoutQuorum && member.raft.role === "leader")
       this.#completeRead(context, member.raft.log.commit);
@@ -337,7 +340,7 @@ export class Cluster {
     }
     const step = stepWitness(id, operation.read, operation.message);
     if (step.record !== operation.read) {
-      // Another member has swapped the record meanwhile, so read it again.
+      // Simulate compare-and-swap: if another member has changed the record since this operation read it, start over.
       if (operation.read !== witness.record) {
         operation.read = undefined;
         return;

@@ -3,6 +3,7 @@ import { ConfChangeError, type ConfStep, changeConf, leaveJoint } from "./conf_c
 import { type ConfState, noConf } from "./types.ts";
 
 const threeVoters: ConfState = { ...noConf, voters: [1n, 2n, 3n] };
+/** A witness is a voter that stores no data. All other members are called data members. */
 const withWitness: ConfState = { ...noConf, voters: [1n, 2n, 9n], witnesses: [9n] };
 const step = (type: ConfStep["type"], id: bigint): ConfStep => ({ type, id });
 const applySimpleChange = (conf: ConfState, type: ConfStep["type"], id: bigint) =>

@@ -35,8 +35,8 @@ function applyStep(draft: Draft, { type, id }: ConfStep): void {
     throw new ConfChangeError(
       `Cannot make member ${id} a data member: it is a witness. Remove it, then add a member with a different ID`,
     );
-  // A data member cannot become a witness, because the witness's state starts empty and would omit the entries that the
-  // member has acknowledged.
+  // A data member cannot become a witness (a voter without data). A witness starts with empty state, so it would forget
+  // which entries the member had acknowledged.
   if (type === "addWitness" && !isWitness && (draft.voters.has(id) || draft.learners.has(id)))
     throw new ConfChangeError(`Cannot make member ${id} a witness: it holds data. Add a witness with a different ID`);
   if (type === "remove" && !draft.voters.has(id) && !draft.learners.has(id))

@@ -28,18 +28,26 @@ export interface RaftConfig {
   /** Proposals are rejected while the leader's uncommitted entries hold more data than this. */
   readonly maxUncommittedBytes: number;
   /**
-   * How reads are made linearizable. "readIndex" (the default, §6.4) consults a quorum and does not rely on clocks.
-   * "lease" (§6.4.1) responds immediately if a quorum has responded recently. Before a lease read, the driver must have
-   * ticked for all elapsed time or called `dropLease`. Members may use different settings, because each heartbeat
-   * states whether the leader uses leases.
+   * How reads are made linearizable:
+   * - "readIndex" (the default, §6.4) consults a quorum, and does not rely on clocks.
+   * - "lease" (§6.4.1) serves a read immediately if a quorum has recently acknowledged a heartbeat. Before each read,
+   *   the caller must either bring Raft's clock up to date with `tick`, or call `dropLease`.
+   *
+   * Members may use different settings, because each heartbeat states whether the leader uses leases.
    */
   readonly reads?: "readIndex" | "lease";
   /**
-   * The number of ticks by which a lease is shorter than `electionTicks` (default: a third of `electionTicks`). Must be
-   * at least 1, because a tick may immediately follow a message. Leases are safe if the members' clock rates differ by
-   * at most a factor of (electionTicks - 1) / (electionTicks - leaseMarginTicks), which is 1.5 for 10 election ticks.
+   * The safety margin of a lease, which lasts `electionTicks - leaseMarginTicks` ticks (default margin: a third of
+   * `electionTicks`). The margin must be at least 1, because a follower may count its first tick right after a
+   * heartbeat arrives.
+   *
+   * Leases are safe if the members' clock rates differ by at most a factor of (electionTicks - 1) / (electionTicks -
+   * leaseMarginTicks). With 10 election ticks and the default margin, that factor is 1.5.
    */
   readonly leaseMarginTicks?: number;
-  /** Returns the membership after these pending confChange entries are applied in order. Used only with a witness. */
+  /**
+   * Returns the membership after these pending confChange entries are applied in order. Called only if the cluster has
+   * a witness (a voter without data).
+   */
   readonly confAfter: (changes: readonly Entry[]) => ConfState;
 }

@@ -13,13 +13,14 @@ test("keepAtMost limits entries and bytes, but keeps all unapplied entries", () 
 
   log.keepAtMost(25, 10_000);
   expect(log.firstIndex).toBe(16);
-  // Entries 36 to 40 total 190 bytes, and entries 31 to 40 total 355.
+  // Each pushed entry's size equals its index. Entries 31 to 40 total 355 bytes, so this limit also fits entry 30, but
+  // not entry 29.
   log.keepAtMost(100, 356 + 30);
   expect(log.firstIndex).toBe(30);
   log.keepAtMost(0, 0);
   expect(log.firstIndex).toBe(31);
 
-  // Truncated entries no longer count.
+  // Truncated entries no longer count toward the byte limit.
   log.truncateAfter(35);
   log.push(entry(36, 1000, 2));
   log.commit = log.stable = log.applied = 36;

@@ -8,7 +8,10 @@ export class Progress {
   match = 0;
   next: number;
   state: "probe" | "replicate" | "snapshot" = "probe";
-  /** In probe state: a message is in flight, and sending waits for its response or a heartbeat response. */
+  /**
+   * Whether a probe is in flight. Nothing more is sent until the follower responds to the probe or to a later
+   * heartbeat.
+   */
   probeSent = false;
   /** In replicate state: whether to send an empty append, to find out whether the messages in flight arrived. */
   needsEmptyAppend = false;
@@ -19,14 +22,15 @@ export class Progress {
   /** Whether the follower has been heard from since the last quorum check (§6.2). */
   recentActive = false;
   /**
-   * The heartbeat round in which the follower was last unreachable. Responses to rounds up to this one may be stale.
+   * The leader numbers its heartbeats by round. This is the round in which the follower was last unreachable. A
+   * response to this round or an earlier round does not prove that the follower is back.
    */
   staleRound = 0;
   /** The newest heartbeat round that the follower has acknowledged (§6.4). */
   ackedRound = 0;
   /** Whether the follower responds and acknowledges entries within an election timeout. Assumed true at first. */
   inSync = true;
-  /** How long the follower has been missing entries without acknowledging any. */
+  /** The number of consecutive ticks in which the follower was behind and made no progress. */
   stuckTicks = 0;
   readonly #limits: { readonly messages: number; readonly bytes: number };
   /** The last index and size of each message in flight, oldest first. */
@@ -119,7 +123,7 @@ export class Progress {
   }
 
   /**
-   * Whether the follower was heard from within `limit` ticks, and has acknowledged a heartbeat since it was last
+   * Whether the follower was heard from within `timeoutTicks`, and has acknowledged a heartbeat since it was last
    * unreachable.
    */
   isResponsive(limit: number): boolean {
@@ -143,8 +147,8 @@ export class Progress {
   }
 
   /**
-   * Handles a rejected append after index `rejected` (§3.5). `hint` is where the logs may match. Returns false if the
-   * response is stale.
+   * Handles a rejected append (§3.5). `prevIndex` is the index at which the follower's consistency check failed, and
+   * `hint` is an index at which the logs may match. Returns false if the response is stale.
    */
   reject(rejected: number, hint: number): boolean {
     if (this.state === "snapshot") return false;
@@ -155,7 +159,8 @@ export class Progress {
     }
     if (this.next - 1 !== rejected) return false;
     this.sentCommit = 0;
-    // All logs match at index 0, so a rejection there means that the follower accepts only a snapshot.
+    // All logs match at index 0, so a rejection there means that the follower needs a snapshot. Setting `next` to 0
+    // makes the leader send a snapshot.
     this.next = rejected === 0 ? 0 : Math.max(Math.min(rejected, hint + 1), this.match + 1);
     this.probeSent = false;
     return true;
@@ -169,8 +174,8 @@ export class Progress {
   }
 
   /**
-   * Updates `inSync`. A follower falls out of sync if for `limit` ticks it is silent, or is missing entries and
-   * acknowledges none. It is in sync again once it completes a catch-up round within `limit` ticks (§4.2.1).
+   * Updates `inSync`. A follower falls out of sync after `timeoutTicks` of silence, or after being stuck for that long.
+   * It is in sync again once it completes a catch-up round within `timeoutTicks` (§4.2.1).
    */
   tick(lastIndex: number, limit: number): void {
     this.#silentTicks++;

@@ -22,8 +22,8 @@ export function majority(voters: readonly MemberId[]): number {
 }
 
 /**
- * Returns the highest value that a majority of the voters has reached (§3.5). This runs on every write, so it avoids
- * sorting if there are at most three voters.
+ * Returns the highest value, such as a log index, that a majority of the voters has reached (§3.5). This runs on every
+ * write, so it avoids sorting if there are at most three voters.
  */
 function majorityValue(voters: readonly MemberId[], getValue: (id: MemberId) => number): number {
   const [a, b, c] = voters;

@@ -85,16 +85,20 @@ export class Raft {
   #heartbeatElapsed = 0;
   #electionTimeout = 0;
   #votes = new Map<MemberId, boolean>();
-  /** The former leader whose timeout made this member campaign. Cleared when a message from that leader arrives. */
+  /** The former leader, if this member lost contact with it. Cleared when a message from that leader arrives. */
   #silentLeader: MemberId = noMember;
   /** The index up to which the log has been verified against this term's leader since startup (§3.5). */
   #verifiedIndex = 0;
   /**
-   * The highest index that this member has acknowledged, as reported by this term's leader. The acknowledgement may
-   * predate a restart.
+   * This member's match index, as reported by this term's leader. It may reflect acknowledgements from before a
+   * restart, so it can reveal lost entries.
    */
   #reportedMatch = 0;
   #hasLostData = false;
+  /**
+   * Startup recovery: before it participates, a starting member queries the other voters to detect whether its disk has
+   * lost writes.
+   */
   readonly #recovery: Recovery;
   /** A term in which this member must not vote, because it may have voted before startup and lost the record. */
   #noVoteTerm = 0;
@@ -115,7 +119,10 @@ export class Raft {
   /** No further membership change is accepted until this entry is applied (§4.1). */
   #pendingConfIndex = 0;
   #uncommittedBytes = 0;
-  /** Whether commits need the witness (a voter without data), because the in-sync data voters are not a quorum. */
+  /**
+   * Whether commits need the witness (a voter without data). They do if too few of the other voters are in sync to form
+   * a quorum.
+   */
   #witnessNeeded = false;
   #snapshotWanted = false;
   #latestSnapshot: SnapshotMeta | undefined;
@@ -385,8 +392,8 @@ export class Raft {
 
   /** Sets the membership after a confChange entry was applied (§4.1, §4.3). */
   applyConf(conf: ConfState): void {
-    // A membership change, unlike other entries, requires the commit index to be persisted. Otherwise a restarted
-    // member would use the old configuration, and could wait for a lost member although the others are now a quorum.
+    // Persist the commit index after a membership change, although other entries do not require it. Otherwise this
+    // member would use the old configuration after a restart, and might wait forever for the vote of a removed member.
     if (confKey(conf) !== confKey(this.#conf)) this.#hardStateDirty = true;
     this.#conf = conf;
     if (this.#role !== "leader") return;
@@ -617,7 +624,7 @@ export class Raft {
     this.#durableTerm = write.term;
     // An installed snapshot can be sent to other members.
     if (write.snapshot !== undefined) this.#latestSnapshot = write.snapshot;
-    // If a new leader has replaced the entry meanwhile, it must be written again.
+    // Mark the written entries as stable, unless a new leader replaced them during the write.
     if (this.log.term(write.lastIndex) === write.lastTerm) this.log.stable = Math.max(this.log.stable, write.lastIndex);
     for (const message of write.toSelf) this.step(message);
     if (this.#role !== "leader") return;
@@ -702,9 +709,9 @@ export class Raft {
   }
 
   /**
-   * Whether to ignore a vote request because a leader is still active (§4.2.3, §6.4.1). The leader, and a member that
-   * has heard from it within the minimum election timeout, ignore vote requests of any term. A leadership transfer is
-   * exempt.
+   * Whether to ignore a vote request because a leader is still active (§4.2.3, §6.4.1). This is the case if this member
+   * is the leader, or has heard from a leader within the minimum election timeout. The request's term does not matter.
+   * Requests for a leadership transfer are never ignored.
    */
   #shouldIgnoreVoteRequest(message: MessageOf<"requestVote"> | MessageOf<"requestPreVote">): boolean {
     if (message.transfer) return false;
@@ -728,8 +735,8 @@ export class Raft {
 
   #onOlderTerm(message: Message): void {
     if (message.type === "appendEntries" || message.type === "heartbeat" || message.type === "installSnapshot") {
-      // Reject the message, so that the stale leader learns of the newer term. Pre-votes would not tell it, because
-      // they do not advance its term (§9.6).
+      // Reject the message, so that the stale leader learns of the newer term. It would not learn that from this
+      // member's pre-vote requests, which never change the receiver's term (§9.6).
       this.#sendAfterAppend(message.from, {
         type: "appendEntriesResponse",
         reject: true,
@@ -796,9 +803,9 @@ export class Raft {
   }
 
   /**
-   * Whether this member and `id` are the only two voters. In that case both have every committed entry (§3.5), so if
-   * one loses data, the other simply resends it. Replacing the member would not work, because the membership change
-   * could not commit without its vote.
+   * Whether this member and `id` are the only two voters. Both then have every committed entry (§3.5), so if one loses
+   * data, the other simply resends it. A larger cluster would replace the damaged member instead. A pair cannot do
+   * that, because a membership change needs both votes.
    */
   #isPairWith(id: MemberId): boolean {
     return votersOf(this.#conf).length === 2 && isVoter(this.#conf, this.id) && isVoter(this.#conf, id);
@@ -812,8 +819,8 @@ export class Raft {
       return;
     }
     this.#recovery.recordResponse(message, this.#nowTicks);
-    // Do not take the commit index from a witness. The leader may not know yet that the witness's last acknowledged
-    // entry is committed, so applying that entry here could make the leader's reads stale (§6.4).
+    // Do not take the commit index from a witness, because it can be ahead of the leader's commit index. This member
+    // could then apply an entry that the leader's reads do not include yet, which would make those reads stale (§6.4).
     if (votersOf(this.#conf).includes(message.from) && !this.#isWitness(message.from)) this.#learnCommit(message);
     this.#maybeFinishRecovery();
   }
@@ -938,8 +945,9 @@ export class Raft {
       type: isPreVote ? "requestPreVoteResponse" : "requestVoteResponse",
       from: this.id,
       to: message.from,
-      // Send a rejection in at least the candidate's current term. It ignores messages from older terms, and would not
-      // learn the commit index.
+      // A rejection must have at least the candidate's current term. Otherwise the candidate would ignore the
+      // rejection, and miss the commit index in it. A pre-vote request's term is one ahead of the candidate's current
+      // term.
       term: grant ? message.term : Math.max(this.#term, message.term - (isPreVote ? 1 : 0)),
       reject: !grant,
       ...this.#commitPoint(),
@@ -952,9 +960,9 @@ export class Raft {
   }
 
   /**
-   * Adopts another member's commit index if the logs match at that index (§3.5, Log Matching). Otherwise a two-member
-   * cluster could get stuck after one member is removed: only the removed member knows that the removal is committed,
-   * and the remaining member still waits for its vote.
+   * Adopts another member's commit index if the logs match at that index (§3.5, Log Matching). Without this step, a
+   * two-member cluster could get stuck after one member is removed: only the removed member knows that the removal is
+   * committed, and the remaining member still waits for the removed member's vote.
    */
   #learnCommit({ commit, commitTerm }: { readonly commit: number; readonly commitTerm: number }): void {
     if (this.#role === "leader" || commit <= this.log.commit || this.log.term(commit) !== commitTerm) return;
@@ -987,8 +995,8 @@ export class Raft {
     for (const id of membersOf(this.#conf)) this.#progress.set(id, this.#newProgress(this.log.lastIndex + 1));
     const self = this.#progress.get(this.id);
     if (self !== undefined) self.match = this.log.stable;
-    // Assume that all members are in sync except the silent former leader, so that a brief delay does not involve the
-    // witness.
+    // Mark only the unresponsive former leader as out of sync. All other members start as in sync, so that a briefly
+    // delayed response does not make commits depend on the witness.
     this.#progress.get(this.#silentLeader)?.markOutOfSync(this.log.lastIndex + 1);
     this.#updateWitnessNeeded();
     this.#pingWitness();
@@ -1058,6 +1066,7 @@ export class Raft {
     const commit = Math.min(progress.match, this.log.commit);
     if (commit <= progress.sentCommit || progress.state === "snapshot") return;
     progress.sentCommit = commit;
+    // Context 0 means that this heartbeat belongs to no round and needs no response.
     this.#send(id, { type: "heartbeat", commit, context: 0, lease: this.#usesLeaseReads });
   }
 
@@ -1179,11 +1188,12 @@ export class Raft {
   }
 
   /**
-   * Handles a heartbeat's commit index. The leader caps it at the index that this member has acknowledged in this term.
-   * Such entries are never truncated within the term (§3.5), so if the log is shorter, this member has lost data.
+   * Handles a heartbeat's commit index. The leader never sends an index higher than this member has acknowledged in
+   * this term, and acknowledged entries are never truncated within a term (§3.5). An index beyond the end of the log
+   * therefore proves that this member has lost data.
    *
-   * Entries written before startup are committed only if they are known to match the leader's log: the entry is from
-   * this term, or an append has verified it.
+   * The local commit index advances only if the entry at that index is known to match the leader's log. Either the
+   * entry must be from this term, or an append must have verified it since startup.
    */
   #onHeartbeatCommit({ commit, from }: MessageOf<"heartbeat">): void {
     if (!this.#recovery.isResending(from)) this.#reportedMatch = Math.max(this.#reportedMatch, commit);
@@ -1235,7 +1245,8 @@ export class Raft {
       // Skip the leader's entries whose term is later than the follower's term at the hint (§3.5).
       let hint = Math.min(message.hintIndex, this.log.lastIndex);
       if (message.hintTerm > 0) while (hint > 0 && (this.log.term(hint) ?? 0) > message.hintTerm) hint--;
-      // The follower has restarted and lost entries that it had acknowledged, so `match` is too high.
+      // In a two-voter cluster, a hint below `match` means that the follower has lost acknowledged entries. Resend
+      // them.
       if (hint < progress.match && this.#isPairWith(message.from)) progress.reset(hint + 1);
       else progress.reject(message.index, hint);
       return;
@@ -1285,10 +1296,10 @@ export class Raft {
   }
 
   /**
-   * Replicates to a witness by sending it only a log position, called the mark (§3.5). The leader marks an entry only
-   * if the witness's acknowledgement will commit it: the entry is from this term (§3.6.2), and is durable on all other
-   * required members. Any of those members can therefore be elected, even if the leader crashes before the response
-   * arrives.
+   * Replicates to a witness by sending it only a log position, called the mark (§3.5). The leader sends a mark only if
+   * the witness's acknowledgement is all that the entry still needs to commit. The entry must be from this term
+   * (§3.6.2), and durable on the rest of a quorum. This ensures that the witness can still vote for those members if
+   * the leader crashes before the response arrives.
    */
   #sendMark(id: MemberId, progress: Progress): void {
     if (!this.#witnessNeeded || progress.probeSent) return;

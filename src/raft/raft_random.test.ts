@@ -31,7 +31,8 @@ const meanCommittedEntries = (trial: Omit<Trial, "seed" | "steps">) =>
   meanOverSeeds((seed) => runTrial({ ...trial, seed, steps: stepCountOf(trial) }).committed.length);
 
 /**
- * A fault mix in which messages and writes take as long as elections, so leaders are usually replaced in mid-operation.
+ * Settings that make messages and writes take as long as elections, so that leaders are usually replaced in
+ * mid-operation. The action `cut` partitions the network, and `hang` hangs a disk.
  */
 const leaderChurn = {
   slow: true,
@@ -48,6 +49,7 @@ describe("Under message loss, duplication, reordering, crashes, hung disks and p
       timeoutMs,
     );
 
+  // A witness is a voter without data. It is either a separate process or a record in shared storage (a register).
   for (const witness of ["process", "register"] as const)
     for (const members of [2, 4])
       test(
@@ -102,6 +104,8 @@ describe("Under message loss, duplication, reordering, crashes, hung disks and p
 });
 
 describe("A healthy cluster", () => {
+  // The failure "cut" disconnects a member from all others, "part" disconnects it only from the leader, and "hang"
+  // hangs its disk.
   const cases: Omit<Loss, "seed">[] = [
     { members: 3, lost: 1, how: "crash" },
     { members: 3, lost: 1, how: "hang" },
@@ -152,7 +156,7 @@ describe("A cluster with one rolled-back disk", () => {
 });
 
 describe("The invariant checks", () => {
-  // These fault mixes expose particular bugs quickly. They were found by random search.
+  // These settings expose particular bugs quickly. They were found by random search.
   const frequentCrashes = {
     often: { deliver: 80, tick: 200, write: 40, crash: 6, restart: 12, cut: 1, heal: 3, hang: 0, read: 0 },
   };
@@ -188,7 +192,7 @@ describe("The invariant checks", () => {
     expect(firstFailure({ votesTwice: true })).toContain("Two leaders of term");
   }, 120_000);
 
-  // Startup recovery usually hides a forgotten vote, so it is disabled here.
+  // Disable startup recovery, in which a restarted member queries its peers, because it would usually mask this bug.
   test("catch a member that does not persist its vote", () => {
     const mutations = { forgetsVotes: true, skipsRecovery: true };
     expect(firstFailure(mutations, { members: 3, cuts: "member", ...frequentCrashes })).toContain(

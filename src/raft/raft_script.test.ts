@@ -9,20 +9,25 @@ import { type ConfState, type MemberId, type Message, noConf } from "./types.ts"
  * Runs the scripts in testdata/. Each block has commands, then `----`, then the expected output, then an empty line.
  * `REWRITE=1 bun test src/raft` updates the expected output. Review the diff before you commit it.
  *
- *   cluster voters=1,2,3 learners=4 witnesses=3 also=5 reads=lease
- *                               creates a new cluster; a witness is one of the voters
- *   campaign 1 | propose 1 a b | read 1 | transfer 1 2 | tick 1 10
- *   change 1 add-learner 4 | change 1 joint add-voter 4 remove 1 | change 1 explicit remove 2 | change 1 leave
- *   write 1 | compact 1 | crash 1 | restart 1 | unreachable 1 2 | forget-lease 1
- *   snapshot-arrived 1 2 | snapshot-failed 1 2 | snapshot-wanted 1
- *   hang 1 | unhang 1           hangs or resumes a member's disk
- *   cut 1 | cut 1 2 | heal      drops all of a member's messages, or those between two members
- *   settle [tell]               delivers and writes until idle; `tell` prints the messages
- *   settle first 8 [tell]       delivers the first 8 messages and drops the rest
- *   messages                    prints the pending messages
- *   deliver 2 | drop 2          handles the first two pending messages; the resulting writes wait for `write`
- *   forget 1 3                  compacts the log up to 3 without a snapshot
- *   state | answers | members 1 | progress 1 | witness 3
+ * Numbers are member IDs, unless stated otherwise. A witness is a voter without data, and its "mark" is the last entry
+ * that it has acknowledged. The commands are:
+ * - `cluster voters=1,2,3 learners=4 witnesses=3 also=5 reads=lease` creates a cluster. `also` lists members that are
+ *   not in the configuration yet, and `later-witness` lists those that will join as witnesses.
+ * - `campaign 1`, `propose 1 a b`, `read 1`, `transfer 1 2`, `unreachable 1 2` and `forget-lease 1` call Raft on member
+ *   1.
+ * - `tick 1 10` advances member 1 by 10 ticks.
+ * - `change 1 add-learner 4` and `change 1 joint add-voter 4 remove 1` propose a membership change. With `explicit`
+ *   instead of `joint`, the joint configuration lasts until `change 1 leave`.
+ * - `crash 1` and `restart 1` stop and start a member.
+ * - `write 1` completes a pending disk write. `hang 1` and `unhang 1` block and unblock the disk.
+ * - `compact 1` compacts the log. `forget 1 3` compacts it up to index 3 without taking a snapshot.
+ * - `snapshot-arrived 1 2` and `snapshot-failed 1 2` report the result of a snapshot transfer.
+ * - `cut 1` isolates a member, `cut 1 2` disconnects two members, and `heal` ends all partitions.
+ * - `settle` delivers messages and completes writes until the cluster is idle. `settle first 8` delivers only 8
+ *   messages and drops the rest. Append `tell` to print the messages.
+ * - `deliver 2` and `drop 2` handle the first two pending messages. The resulting disk writes wait for `write`.
+ * - `messages` prints the pending messages, and `answers` prints the completed reads.
+ * - `state`, `members 1`, `progress 1`, `snapshot-wanted 1` and `witness 3` print the current state.
  */
 const directory = join(import.meta.dirname, "testdata");
 const rewrite = process.env.REWRITE === "1";
@@ -107,7 +112,10 @@ class Script {
     return names.some((name) => this.#partitions.has(name));
   }
 
-  /** Completes startup recovery before any other message is delivered, as if members connected instantly. */
+  /**
+   * Lets restarted members complete their startup recovery, in which they query the other members' state. All other
+   * pending messages are held back meanwhile.
+   */
   #recover(): void {
     const cluster = this.#cluster;
     const isRecovery = ({ type }: Message) => type === "recovery" || type === "recoveryResponse";

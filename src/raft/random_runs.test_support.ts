@@ -6,15 +6,19 @@ import { type ConfState, type MemberId, type Message, noConf } from "./types.ts"
 
 export interface Trial {
   readonly seed: number;
-  /** The number of data members. */
+  /** The number of members that store the log. This excludes the witness. */
   readonly members: number;
   readonly steps: number;
-  /** Adds a witness of this kind. */
+  /** Adds a witness (a voter without data). It is either a process, or a record in shared storage (a "register"). */
   readonly witness?: "process" | "register";
-  /** Enables single-step membership changes, or joint ones too. The cluster then starts with three data members. */
+  /**
+   * Enables membership changes: "simple" for single-step changes only, "joint" for joint consensus too. If set, only
+   * the first three members start as voters.
+   */
   readonly changes?: "simple" | "joint";
   /**
-   * Enables lease reads, and limits the difference in clock rates to about a third. Without it, members tick at random.
+   * If true, enables lease reads, and the members' clock rates differ by at most about a third. Otherwise, members tick
+   * at random.
    */
   readonly lease?: boolean;
   /** If true, the leader sends one entry per message, and has one message in flight at a time. */
@@ -192,7 +196,10 @@ export function runTrial(trial: Trial): Cluster {
 
 type CutKind = "any" | "member" | "pair";
 
-/** Cuts random directed links, all links of one member, or both directions between two members. */
+/**
+ * Returns the links to block: random directed links ("any"), all links of one member ("member"), or both directions
+ * between two members ("pair").
+ */
 function randomCuts(ids: readonly MemberId[], random: RandomChoices, requestedKind?: CutKind): Set<string> {
   const firstId = random.pick(ids);
   const other = random.pick(ids);
@@ -213,7 +220,8 @@ function checkProgress(cluster: Cluster, ids: readonly MemberId[]): void {
   for (let round = 0; round < 400; round++) {
     cluster.settle();
     for (const { id, raft } of cluster.alive) {
-      // A real transport reports each snapshot's outcome. Here it has arrived or been lost by now.
+      // Report each snapshot transfer as finished, as a real transport would. After `settle`, every snapshot has either
+      // arrived or been lost.
       if (raft?.role === "leader") {
         for (const other of ids) if (raft.progressOf(other)?.state === "snapshot") raft.reportSnapshot(other, true);
         if (raft.snapshotWanted) cluster.compact(id);
@@ -338,7 +346,7 @@ export interface Rollback {
   readonly seed: number;
   readonly members: number;
   readonly witness?: "process" | "register";
-  /** Whether all members lose power at that moment, rather than only the rolled-back one. */
+  /** If true, all members crash at the moment of the disk rollback. Otherwise, only the rolled-back member crashes. */
   readonly powerCut: boolean;
   readonly mutations?: Mutations;
 }
@@ -373,7 +381,8 @@ export function runRollback({ seed, members, witness, powerCut, mutations }: Rol
     for (let tick = 0; tick < ticks; tick++) {
       clocks.advance(cluster);
       runSteps(60);
-      // Do not save disk images from term 0, because a member restored to one looks like a new member (§3.4).
+      // Do not save disk images from term 0, because a member restored from such an image looks like a new member
+      // (§3.4).
       for (const id of ids)
         if (random.chance(0.02) && cluster.image(id).hardState.term > 0) savedImages.set(id, cluster.image(id));
     }

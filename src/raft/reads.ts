@@ -3,6 +3,7 @@ import type { MemberId } from "./types.ts";
 /** A read that is waiting for a quorum to confirm leadership (Raft thesis, §6.4). */
 export interface PendingRead {
   readonly from: MemberId;
+  /** The requester's ID for the read. */
   readonly context: number;
   readonly index: number;
   /** The read is confirmed once a quorum has responded to this heartbeat round or a later one. */
@@ -64,7 +65,10 @@ export class ForwardedReads {
     return at < 0 ? undefined : this.#reads.splice(at, 1)[0]?.context;
   }
 
-  /** Takes all reads when this member becomes the leader and can serve them itself. */
+  /**
+   * Removes all reads and returns their contexts. Call it when this member becomes the leader and can serve them
+   * itself.
+   */
   takeAll(): number[] {
     return this.#reads.splice(0).map(({ context }) => context);
   }

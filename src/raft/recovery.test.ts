@@ -2,7 +2,10 @@ import { expect, test } from "bun:test";
 import { Raft } from "./raft.ts";
 import { type Message, noConf } from "./types.ts";
 
-/** Starts member 2 of three in term 3, with entries 1 to 3 of term 1 and commit index 2. */
+/**
+ * Starts member 2 of a three-member cluster in term 3. Its log has entries 1 to 3 from term 1, and its commit index is
+ * 2. The member begins with recovery: it queries its peers, in case its disk has lost writes.
+ */
 function startMember(witnesses: readonly bigint[] = []): Raft {
   const conf = { ...noConf, voters: [1n, 2n, 3n], witnesses };
   return new Raft({
@@ -91,6 +94,7 @@ test("detects data loss if a peer reports an acknowledgement or candidacy that i
     { term: 2, match: 9, matchTerm: 2 },
     { vote: 2n },
   ];
+  // `pair` means that the peer is the only other voter, and will resend any lost data.
   for (const response of [...harmlessResponses, { term: 4, vote: 2n, pair: true }]) {
     const raft = startMember();
     respond(raft, 1n, response);
@@ -107,6 +111,7 @@ test("a restarted member requires candidates to have all reported commits, and f
   expect([grantsVote(raft, 50), grantsVote(raft, 51, 5, 3)]).toEqual([false, true]);
 });
 
+// A witness is a voter without a log. It reports the last entry that it acknowledged as its commit index.
 test("a witness's reported position restricts votes without advancing the commit index", () => {
   const raft = startMember([3n]);
   raft.ready();

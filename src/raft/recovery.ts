@@ -68,8 +68,8 @@ export class Recovery {
   }
 
   /**
-   * Whether `id` is the only other voter, and so resends any entries that this member has lost. Its heartbeats may
-   * still reflect acknowledgements from before this restart (§3.8).
+   * Whether the peer `id` resends any entries that this member has lost. A peer does so if it is the only other voter.
+   * That peer's heartbeats may still be based on acknowledgements from before this member's restart (§3.8).
    */
   isResending(id: MemberId): boolean {
     return this.#resendingPeers.has(id);
@@ -87,11 +87,13 @@ export class Recovery {
   }
 
   /**
-   * Records a response (§3.8). A witness has no log, so it reports the last entry that it acknowledged (witness.ts).
+   * Records a response (§3.8). A witness (a voter without a log) reports the last entry that it acknowledged
+   * (witness.ts).
    */
   recordResponse(response: Extract<Message, { readonly type: "recoveryResponse" }>, now: number): void {
     this.#firstMessageAt ??= now;
     this.#responded.add(response.from);
+    // `pair` means that the sender is the only other voter.
     if (response.pair) this.#resendingPeers.add(response.from);
     this.term = Math.max(this.term, response.term);
     const committed = { term: response.commitTerm, index: response.commit };
@@ -116,7 +118,8 @@ export class Recovery {
    * Whether this member may vote for a candidate with this last log position (§3.6.1). The check uses the other
    * members' reports, because this member's own log may have lost entries. The candidate must have all reported
    * commits, as every valid leader does. For the first four election timeouts, it must also match the longest reported
-   * log. That requirement expires, because the tail of that log may exist on only one disk.
+   * log. This second requirement expires, because only one member may have that log, and its failure must not block
+   * elections forever.
    */
   allowsVoteFor(lastTerm: number, lastIndex: number, now: number): boolean {
     const end = { term: lastTerm, index: lastIndex };

@@ -30,9 +30,9 @@ export interface ConfState {
   readonly votersOutgoing: readonly MemberId[];
   /** Members that receive the log but do not vote (§4.2.1). */
   readonly learners: readonly MemberId[];
-  /** Voters of the outgoing half that become learners when the joint configuration is left. */
+  /** The members of `votersOutgoing` that become learners when the joint configuration ends. */
   readonly learnersNext: readonly MemberId[];
-  /** The voters, in either half, that hold no data (witness.ts). */
+  /** The members of `voters` or `votersOutgoing` that vote but store no data (witness.ts). */
   readonly witnesses: readonly MemberId[];
   /** Whether the leader leaves the joint configuration automatically. */
   readonly autoLeave: boolean;
@@ -93,7 +93,7 @@ export type Message = Envelope &
         readonly lastTerm: number;
         /** The leader requested this election, so voters ignore their lease (§3.10). */
         readonly transfer: boolean;
-        /** The sender's commit index, from which a member can learn of a membership change that it missed. */
+        /** The sender's commit index. It lets the receiver learn that a membership change has been committed. */
         readonly commit: number;
         readonly commitTerm: number;
       }
@@ -108,7 +108,8 @@ export type Message = Envelope &
         /** The leader's commit index, capped at the last index that the receiver has acknowledged. */
         readonly commit: number;
         /**
-         * The heartbeat round (§6.4), which the response echoes. 0 marks a commit notification, which gets no response.
+         * The number of the heartbeat round (§6.4), which the response echoes. It is 0 if the heartbeat only announces
+         * a new commit index and needs no response.
          */
         readonly context: number;
         /**
@@ -142,8 +143,8 @@ export type Message = Envelope &
         readonly commit: number;
         readonly commitTerm: number;
         /**
-         * The index that the receiver has acknowledged to the sender. It is 0 if there is none, or if the sender is not
-         * the leader.
+         * The highest index that the recovering member has acknowledged, according to the leader. It is 0 if nothing
+         * was acknowledged, or if the responding member is not the leader.
          */
         readonly match: number;
         /** The term of the entry at `match`, or 0 if it is no longer known. */
@@ -157,14 +158,14 @@ export type Message = Envelope &
 
 /**
  * A batch of work that Raft's caller must do now. The order matters:
- * - Make `snapshot`, then `entries` and `hardState`, durable. Then send `messagesAfterAppend` and call `advance()`.
- *   Until then, later batches contain none of these, so the next write covers everything that arrives meanwhile.
+ * - Persist `snapshot` first, and then `entries` and `hardState`. Afterwards, send `messagesAfterAppend` and call
+ *   `advance()`. Until that call, later batches leave these four fields empty, and new writes accumulate.
  * - `messages` may be sent in parallel with the write (§10.2.1), because they promise nothing about this member's disk.
  * - `committedEntries` are already durable. Apply them immediately, once and in order.
  * - Respond to each of the `readStates` when its index is applied.
  */
 export interface Ready {
-  /** Set in every batch that has anything to write, even if it is unchanged, because it is small. */
+  /** The hard state to persist. It is small, so it is included with every write, even if it is unchanged. */
   readonly hardState: HardState | undefined;
   readonly entries: readonly Entry[];
   readonly snapshot: SnapshotMeta | undefined;

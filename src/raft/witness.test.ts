@@ -9,6 +9,10 @@ import {
   type WitnessRegister,
 } from "./witness.ts";
 
+/**
+ * A witness is a Raft voter that stores no log. Its whole state is one record: the term, the vote and the last
+ * acknowledged entry.
+ */
 const witness = 9n;
 
 function vote(from: MemberId, term: number, lastTerm: number, lastIndex: number, pre = false): Message {
@@ -73,7 +77,7 @@ describe("A witness", () => {
 
   test("never lowers its last acknowledged index when messages are reordered", () => {
     expect(replay(append(1n, 3, 8), append(1n, 3, 5))).toMatchObject({ record: { lastIndex: 8 }, reply: { index: 8 } });
-    // A new leader's log may be shorter, because the entries that it replaces were never committed.
+    // The index may decrease in a new term, because a new leader can replace uncommitted entries with a shorter log.
     expect(replay(append(1n, 3, 8), append(2n, 4, 6))).toMatchObject({ record: { lastTerm: 4, lastIndex: 6 } });
   });
 

@@ -93,13 +93,15 @@ export function stepWitness(id: MemberId, record: WitnessRecord, message: Messag
       // Confirm leadership unless the record has a later term (§6.4). The record does not change, so no write is
       // needed.
       if (message.term < record.term) return { record, reply: staleTermRejection(id, record, message) };
+      // A heartbeat with context 0 only announces a commit, and needs no response.
       if (message.context === 0) return { record, reply: undefined };
       return {
         record,
         reply: { ...envelope, type: "heartbeatResponse", term: message.term, context: message.context },
       };
     case "recovery": {
-      // Report the mark as committed (§3.8), because the witness's acknowledgement completed its quorum.
+      // A restarted member is asking for the witness's state. Report the marked entry as committed (§3.8). It is
+      // committed, because the leader asks the witness only for the last acknowledgement that a quorum needs.
       const { term, vote, lastIndex, lastTerm } = record;
       const mark = { lastIndex, lastTerm, commit: lastIndex, commitTerm: lastTerm };
       const { context } = message;

@@ -1,15 +1,16 @@
 /**
- * Decides when the leader needs the witness, and which entry it may ask the witness to acknowledge. The witness's last
- * acknowledged entry is called its mark (see "The witness" in DESIGN.md).
+ * Decides when the leader needs the witness (a voter that stores no data), and which entry the witness may be asked to
+ * acknowledge. The witness's last acknowledged entry is called its mark. The witness votes only for candidates that
+ * have that entry (see "The witness" in DESIGN.md).
  */
 import type { RaftLog } from "./log.ts";
 import { majority, quorumValue, votersOf } from "./quorum.ts";
 import type { ConfState, Entry, MemberId } from "./types.ts";
 
 /**
- * Whether commits need the witness (§3.5), which is only the case while the in-sync data voters are not a quorum. If
- * the witness always took part, its mark could be ahead of the follower's log when the leader fails. The follower could
- * then not be elected, so a single failure would stop the cluster.
+ * Whether commits need the witness (§3.5). They do only while too few of the other voters are in sync to form a quorum.
+ * If the witness always took part, its mark could be ahead of the follower's log when the leader fails. The follower
+ * could then not be elected, so a single failure would stop the cluster.
  */
 export function needsWitness(conf: ConfState, isInSync: (id: MemberId) => boolean): boolean {
   const lacksQuorum = (voters: readonly MemberId[]): boolean => {
@@ -31,12 +32,11 @@ export interface MarkInputs {
 }
 
 /**
- * Returns the highest index that the leader may ask the witness to acknowledge. The entry must be durable on all other
- * members that a commit needs (§3.5).
+ * Returns the highest index that the leader may ask the witness to acknowledge. The entry must already be durable on
+ * enough members that the witness's acknowledgement commits it (§3.5).
  *
- * A membership change must also be durable on a data member of the new configuration. Otherwise the witness could be
- * the only member in both the old and the new majority (§4.1), and the removed member could have the only copy of the
- * data.
+ * A membership change must also be durable on a data-storing voter of the new configuration. Otherwise the old and the
+ * new majority might overlap only in the witness (§4.1), and a removed member might have the only copy of the data.
  */
 export function highestMarkableIndex({ conf: current, log, pendingConfIndex, match, confAfter }: MarkInputs): number {
   let index = quorumValue(current, (id) => (current.witnesses.includes(id) ? Number.POSITIVE_INFINITY : match(id)));

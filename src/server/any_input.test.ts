@@ -1,6 +1,6 @@
 /**
  * Fuzzes the parsers of untrusted input with almost valid data. Each parser must return a value or throw its own error
- * class, and must never crash. Parsers with stronger guarantees have their own property tests, and
+ * class, and must never crash. Some parsers also have their own, stricter property tests, and
  * api/http/any_request.test.ts fuzzes the API as a whole. `bun run fuzz` runs all of these tests for longer.
  */
 import { test } from "bun:test";
@@ -201,7 +201,7 @@ const binaryParsers: Readonly<Record<string, Parser<Uint8Array>>> = {
   },
   "a certificate request": {
     valid: [certificateRequest],
-    // The API reports any error of the library as an unreadable request, so all errors are acceptable.
+    // Ignore all errors, because the API catches any error from this parser and reports the request as unreadable.
     read: (bytes) =>
       pki
         .readRequest(`-----BEGIN CERTIFICATE REQUEST-----\n${bytes.toBase64()}\n-----END CERTIFICATE REQUEST-----`)

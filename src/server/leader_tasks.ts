@@ -66,6 +66,7 @@ export function startScheduledBackups(
 ): void {
   const { admin: client } = api;
   const log = env.log.with({ area: "backup" });
+  // `cluster` is undefined with an external etcd, which does not support scheduled backups.
   if (cluster === undefined) {
     const report = (_term: number, signal: AbortSignal) => reportUnsupportedSchedule({ ...env, client, log }, signal);
     lifecycle.run("scheduled backups", runWhileLeader(store, lifecycle.stopSignal, report));
@@ -113,7 +114,11 @@ export function startAlerts(
   );
 }
 
-/** Lists the images that releases need, and marks the releases whose pods fail. */
+/**
+ * Runs two tasks for releases, which are the deployed versions of an app. One task publishes the list of images that
+ * nodes must keep for recent releases. The other watches each new release during its trial period, and records whether
+ * its pods fail.
+ */
 export function startReleaseTasks(
   { core }: ApiServer,
   { store }: Datastore,

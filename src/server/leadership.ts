@@ -1,9 +1,9 @@
 import type { Store } from "../store/store.ts";
 
 /**
- * Calls `work` once in each term in which this server is the leader, after the call for the previous term has finished.
- * Resolves when `signal` is aborted and the last call has finished. `work` must return when its own signal is aborted,
- * and must not throw.
+ * Calls `work` once per Raft term while this server is the leader. The calls never overlap. Resolves when `signal` is
+ * aborted and the last call has finished. `work` receives a separate signal that is aborted when its term ends or
+ * `signal` is aborted. It must then return, and it must never throw.
  */
 export async function runWhileLeader(
   store: Pick<Store, "onLeadership">,

@@ -1,4 +1,7 @@
-/** Checks that a node serves the metrics used by kube-prometheus' (kubernetes-mixin) dashboards, rules and alerts. */
+/**
+ * Checks that a node serves the metrics that the dashboards, rules and alerts of kube-prometheus (kubernetes-mixin)
+ * query.
+ */
 import { describe, expect, test } from "bun:test";
 import { persistentVolumeKind } from "../kinds/core/persistent_volume.ts";
 import { persistentVolumeClaimKind } from "../kinds/core/persistent_volume_claim.ts";
@@ -80,12 +83,14 @@ const queriedMetrics: Readonly<Record<string, string>> = {
 };
 
 /*
- * These metrics are queried but not served: go_goroutines (Wherry is not written in Go), kubelet_cgroup_manager_*
- * (Docker creates the cgroups) and apiserver_client_certificate_expiration_seconds. A kubelet does not serve these by
- * default either: kubelet_certificate_manager_*, kubelet_server_expiration_renew_errors and kubelet_node_config_error.
- *
- * These counters appear only after their first increment: kubelet_evictions, kubelet_runtime_operations_errors_total,
- * apiserver_request_terminations_total and aggregator_unavailable_apiservice_total.
+ * kube-prometheus also queries these metrics, which are not in the list above:
+ * - go_goroutines is not served, because Wherry is not written in Go.
+ * - kubelet_cgroup_manager_* is not served, because Docker creates the cgroups.
+ * - apiserver_client_certificate_expiration_seconds is not served.
+ * - kubelet_certificate_manager_*, kubelet_server_expiration_renew_errors and kubelet_node_config_error are not served.
+ *   The upstream kubelet does not serve them by default either.
+ * - kubelet_evictions, kubelet_runtime_operations_errors_total, apiserver_request_terminations_total and
+ *   aggregator_unavailable_apiservice_total appear only after their first increment.
  */
 
 /** Scrapes a node that runs a pod with every source of metrics: a probe, a PVC, limits and network traffic. */

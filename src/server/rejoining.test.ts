@@ -38,7 +38,7 @@ test("a follower whose disk was rolled back rejoins without losing an acknowledg
     });
 });
 
-/** Starts a fake server that only records its starts and stops. `runs` has the environment passed to each start. */
+/** Starts a fake server that only records its starts and stops. `runs` lists the ServerEnv that each start received. */
 async function startRecordingServer({ clock, log }: Simulation) {
   const events: string[] = [];
   const runs: ServerEnv[] = [];

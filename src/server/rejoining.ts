@@ -42,7 +42,8 @@ export async function startWithAutoRejoin(
       if (next === undefined) throw error;
       return next;
     }
-    // If `stop` was called during this restart, also stop the components that have started since that call.
+    // `stop` may have been called while the components were starting. In that case, stop again to cover the components
+    // that started after that call.
     if (isStopped) await attemptLifecycle.stop();
     server.ready.then(ready.resolve, (error: unknown) => hasLostMembership || ready.reject(error));
     membershipLost.promise.then(restart).then(

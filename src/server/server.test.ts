@@ -23,6 +23,7 @@ test("a node stops in time although the container runtime hangs, and works after
     const { node, clock, start } = await boot(sim);
     const { client } = node;
     const name = { namespace: "default", name: "web" };
+    // Make every create call hang for an hour.
     node.engine.fail("create", 1, "Unavailable", 3_600_000);
     await clock.complete(
       client.create(podKind, { metadata: name, spec: { containers: [{ name: "nginx", image: "nginx:1" }] } }),

@@ -99,8 +99,10 @@ async function startComponents(config: Config, env: ServerEnv, lifecycle: Lifecy
     lifecycle.stopSignal,
   );
   lifecycle.closeLast("audit log", () => requestFilters.close());
+  // `history` is undefined if this server does not record history, such as the logs of crashed containers.
   const history = runHistory(api, datastore, rpc, config, env, lifecycle);
-  // Resume a restore before the API listens, because a running agent would act on the restored store immediately.
+  // Resume an unfinished restore from a backup before the API starts listening. Otherwise, a running agent (worker
+  // node) could act on the restored objects before the restore has prepared them.
   const { restoreFinished } = await resumeClusterRestore(api, rpc.caller, config, env, lifecycle);
   const sources = openSources(api, datastore, rpc, env, lifecycle);
   const { port: apiPort, clientAs } = await serveApi(

@@ -36,9 +36,12 @@ export interface ServerEnv extends ApiAddressEnv, ApiPortEnv, EmbeddedDatastoreE
   readonly restic?: Restic;
   /** Loads the code that runs git. Absent in the simulator. */
   readonly git?: () => Promise<Git>;
-  /** Loads the code that runs builders. Absent in the simulator. */
+  /** Loads the code that runs image builds. Absent in the simulator. */
   readonly builderHost?: () => Promise<BuilderHost>;
-  /** Limits the garbage of a large transfer. Call it with the size of each part. Absent in the simulator. */
+  /**
+   * Triggers garbage collection during a large transfer, to limit memory use. Call it with the size of each transferred
+   * chunk. Absent in the simulator.
+   */
   readonly collectTransferGarbage?: (transferredBytes: number) => void;
   /** Pauses containers during a volume backup. */
   readonly freezer?: Freezer;

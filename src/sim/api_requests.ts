@@ -1,4 +1,7 @@
-/** Plain HTTP requests to a simulated server, with any credential. The caller must advance the clock. */
+/**
+ * Sends plain HTTP requests to a simulated server, using a credential of the test's choice. The caller must advance the
+ * clock.
+ */
 import { type Clock, sleep } from "../env/clock.ts";
 import type { Peer } from "../env/http.ts";
 import { connectionPair } from "./devices/raw_connection.ts";
@@ -8,6 +11,7 @@ export interface Credential {
   readonly headers?: Readonly<Record<string, string>>;
   /** A client certificate, which the server treats as verified by TLS. */
   readonly certificate?: Peer["certificate"];
+  /** The client's source IP. */
   readonly address?: string;
 }
 

@@ -13,7 +13,10 @@ const defaultStartMs = Date.UTC(2026, 0, 1);
 // Save the real setImmediate, because the globals are replaced by stubs during a simulation.
 const realSetImmediate = setImmediate;
 
-/** Runs all pending promise callbacks. Simulated code uses only microtasks, so one macrotask is enough. */
+/**
+ * Runs all pending promise callbacks by waiting for one macrotask. That is enough, because simulated code schedules
+ * only microtasks.
+ */
 function drainMicrotasks(): Promise<void> {
   return new Promise((resolve) => realSetImmediate(resolve));
 }
@@ -85,8 +88,8 @@ export class VirtualClock implements Clock {
   }
 
   /**
-   * Advances the time until the promise settles. Do not call this inside Bun's `expect().rejects`, where it stalls if
-   * any socket is open.
+   * Advances the time until the promise settles. Do not wrap this call in Bun's `expect().rejects`: that combination
+   * hangs if any socket is open.
    */
   async complete<T>(promise: Promise<T>, limitMs: number, description = "a promise"): Promise<T> {
     let settled = false;

@@ -29,7 +29,10 @@ export interface CommandOptions {
 
 export interface WorkingDirectory {
   readonly path: string;
-  /** The files of the command's host: the node's own, or those of another host such as a laptop. */
+  /**
+   * The file system of the host on which the command runs. That host is the node, or a separate machine such as a
+   * laptop.
+   */
   readonly files: SimPodFiles;
 }
 
@@ -47,8 +50,8 @@ const throwUnavailable = (): never => {
 const kubeconfigPath = "/root/.kube/config";
 
 /**
- * Returns the node's disk with an added kubeconfig that has the admin token. The node's own kubeconfig cannot be used,
- * because a simulated certificate is not PEM.
+ * Returns the node's disk, plus a kubeconfig that authenticates with the admin token. The node's own kubeconfig cannot
+ * be used, because its simulated certificates are not valid PEM.
  */
 function withKubeconfig({ hostDisk, config, token }: SimulatedNode): Disk {
   const kubeconfig = JSON.stringify({
@@ -108,9 +111,7 @@ export async function runWherry(
   return result;
 }
 
-/**
- * Runs a command in this process, but lets it be killed like a separate process. `effects` may be simulated or real.
- */
+/** Runs a command in this process, but lets it be killed like a separate process. `io` may be simulated or real. */
 export async function runInProcess(
   argv: readonly string[],
   effects: HostEffects,

@@ -59,10 +59,11 @@ export class FakeApi implements Transport {
   #compactedVersion = 0;
   #version = 1;
   readonly #wakers = new Set<() => void>();
+  /** Incremented by `dropWatches`. Each watch ends when this value changes. */
   #watchEpoch = 0;
   /** A log of every call, formatted as "VERB RESOURCE[/SUBRESOURCE] NAMESPACE/NAME". */
   readonly calls: string[] = [];
-  /** Called before each call. Throw to make the call fail. */
+  /** Runs before each API call. Throw from this hook to make the call fail. */
   intercept: ((call: ApiCall) => void) | undefined;
   /** Called after each change, before any informer cache has seen it. */
   afterCommit: (() => void) | undefined;
@@ -329,8 +330,8 @@ export class FakeApi implements Transport {
 type JsonObject = { [key: string]: unknown };
 
 /**
- * Whether the object can be removed as soon as it has no finalizers. A scheduled pod must first be deleted with a grace
- * period of 0.
+ * Whether the grace period no longer blocks the object's removal. Only scheduled pods have a grace period. It ends when
+ * the pod is deleted with `gracePeriodSeconds: 0`.
  */
 function isGracePeriodOver({ kind, spec, metadata }: StoredObject): boolean {
   return kind !== "Pod" || spec?.nodeName === undefined || metadata.deletionGracePeriodSeconds === 0;

@@ -1,4 +1,7 @@
-/** A simulated cluster of several servers, each a complete node on a separate host. */
+/**
+ * Helpers that start a simulated multi-node cluster. Each server (control-plane node) and agent (worker node) runs on a
+ * separate simulated host.
+ */
 
 import { bootstrapTokenSecret, caHash, formatJoinToken } from "../additions/wherry_api/cluster/bootstrap_token.ts";
 import { ClusterMembers } from "../api/cluster_service.ts";
@@ -34,7 +37,10 @@ export async function membersAt(node: SimulatedNode, { clock }: Simulation): Pro
   return ClusterMembers.parse(await (await clock.complete(node.http.fetch(6443, request), 5000)).json());
 }
 
-/** Creates an agent for the cluster of `firstServer`, without starting it. Agent 1 is named "a1". */
+/**
+ * Creates an agent that will join the cluster of the server `first`, but does not start it. The agent's name is "a"
+ * followed by `number`.
+ */
 export async function agentOf(
   sim: Simulation,
   first: SimulatedNode,
@@ -70,6 +76,7 @@ export async function fleet(sim: Simulation, options: SimulatedNodeOptions = {})
     await clock.complete(node.server.ready, 60_000, `readiness of node ${number}`);
     nodes.push(node);
   }
+  // `tolerates` is the number of server failures that the cluster can survive.
   while ((await membersAt(first, sim)).tolerates === 0) await clock.advance(100);
   return nodes;
 }

@@ -3,7 +3,8 @@ import { dirname, join } from "node:path";
 
 /**
  * Preloads the modules that servers and commands import on first use. Virtual time keeps advancing while a module is
- * read from disk, so without this a seed's result would depend on which seeds ran before it.
+ * read from disk. Without preloading, a simulation's timing would depend on whether an earlier simulation had already
+ * loaded the module.
  */
 export async function loadLazyModules(): Promise<void> {
   const source = join(import.meta.dirname, "..");

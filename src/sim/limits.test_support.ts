@@ -1,13 +1,13 @@
 /** Limits that the simulator's tests share. */
 
 /**
- * The real-time limit of a simulation, which only guards against an endless loop. It is generous because simulations
- * have their own limits in virtual time, and because in CI they run at a lower priority than other tests.
+ * The wall-clock timeout of a simulation test. It only needs to catch endless loops, because simulations have their own
+ * timeouts in virtual time. The value is generous because CI runs simulations at a low priority.
  */
 export const simulationTimeoutMs = 1_800_000;
 
 /**
- * The range of seeds to run, from `SEEDS=A..B`. A test that runs only a few seeds ignores `firstSeed` and starts at 1,
- * but never goes beyond `lastSeed`.
+ * The range of random seeds to run, from the environment variable `SEEDS=A..B`. Some tests run only a few seeds. Those
+ * tests always start at 1, and use only `lastSeed`, as an upper limit.
  */
 export const [firstSeed = 1, lastSeed = 200] = (process.env.SEEDS ?? "1..200").split("..").map(Number);

@@ -155,6 +155,7 @@ test("a power cut during a rollout loses no acknowledged write and restarts no c
     expect(updatedReplicas).toBeGreaterThan(0);
     const metadata = { namespace: "default", name: "never-answered" };
     client.create(configMapKind, { metadata }).catch(() => failedWrites++);
+    // A simulated power cut kills the node process and loses unsynced data, but leaves the containers running.
     node.cutPower();
     await clock.advance(5000);
     expect(failedWrites).toBeGreaterThan(0);
@@ -245,8 +246,8 @@ test("a node with ten idle pods writes almost nothing in half an hour", () =>
     await clock.advance(120_000);
     const { bytesWritten, syncCount } = node.disk;
     await clock.advance(30 * 60_000);
-    // Measured: 20,960 bytes in 16 syncs. The Node's status is written every five minutes and its Lease every ten. A
-    // third of the bytes are metadata.managedFields.
+    // Measured: 20,960 bytes in 16 fsync calls. The Node's status is written every five minutes and its Lease every
+    // ten. A third of the bytes are metadata.managedFields.
     expect(node.disk.bytesWritten - bytesWritten).toBeLessThan(25_000);
     expect(node.disk.syncCount - syncCount).toBeLessThan(20);
   }));

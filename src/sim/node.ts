@@ -100,6 +100,9 @@ export class SimulatedNode {
   readonly disk: SimulatedDisk;
   readonly engine: SimDocker;
   readonly builder: SimBuilderHost;
+  /**
+   * The fencing guard, a helper process that freezes or kills pods when the lease on their replicated volume expires.
+   */
   readonly guard: SimGuard;
   readonly network: SimPodNetwork;
   /** The load balancer addresses that this host holds. */
@@ -113,7 +116,7 @@ export class SimulatedNode {
   internet: HttpClient | undefined;
   /** The console's files. A test that needs the console sets this before `start`. */
   consoleApp: AppFiles | undefined;
-  /** The node's upgradable executable. A test that needs the upgrade routes sets this before `start`. */
+  /** Handles upgrades of the node's Wherry binary. A test that needs the upgrade routes sets this before `start`. */
   installation: Installation | undefined;
   /** The store that acts as an external etcd. A test of `--datastore-endpoint` sets this before `start`. */
   externalEtcd: Store | undefined;
@@ -122,6 +125,7 @@ export class SimulatedNode {
   readonly hostDisk: Disk;
   readonly restic: SimRestic;
   readonly restoreFiles: SimRestoreFiles;
+  /** Pauses containers during a backup. */
   readonly freezer: SimFreezer;
   /**
    * Test doubles that are used instead of `restic` and `restoreFiles`. A test that needs them sets this before `start`.
@@ -130,6 +134,7 @@ export class SimulatedNode {
   readonly policies = new SimPolicies();
   readonly files = new SimPodFiles();
   readonly plugins: SimPlugins;
+  /** The storage pool, which holds the node's replicated volumes and their snapshots. */
   readonly pool: SimPool;
   readonly storageDirectories = new SimStorageDirectories(this.files);
   readonly kernelFiles: SimKernelFiles;
@@ -148,7 +153,7 @@ export class SimulatedNode {
   readonly #random: SeededRandom;
   readonly #dialer: SimDialer;
   readonly #pki: SimulatedPki;
-  /** The upgraded connections that the process has opened. */
+  /** The raw connections that the process has opened through HTTP Upgrade requests. */
   readonly #upgradedConnections: RawConnection[] = [];
   #token: string | undefined;
   #lifetime: ProcessLifetime | undefined;
@@ -231,6 +236,7 @@ export class SimulatedNode {
     return this.#lifetime !== undefined;
   }
 
+  /** Whether the process has finished starting and is serving. */
   get isUp(): boolean {
     return this.#server !== undefined;
   }
@@ -338,7 +344,7 @@ export class SimulatedNode {
     this.kill();
   }
 
-  /** Simulates SIGKILL. Data that the process passed to the kernel is kept. */
+  /** Simulates SIGKILL. Unsynced writes survive, because they are in the kernel's page cache. */
   kill(): void {
     this.#sim.trace.note(`node ${this.name} is killed`);
     this.#lifetime?.end();
@@ -354,8 +360,9 @@ export class SimulatedNode {
   }
 
   /**
-   * Kills the process and loses unsynced data. Unlike in a real power cut, containers keep running, because adopting
-   * them is the harder case for the node. Call `engine.restart()` to stop them too.
+   * Kills the process and discards unsynced data. Unlike in a real power cut, containers keep running. This tests the
+   * harder case, in which the restarted node must adopt existing containers. Call `docker.restart()` to stop the
+   * containers too.
    */
   cutPower(): void {
     this.isPowered = false;

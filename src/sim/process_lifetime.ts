@@ -2,9 +2,10 @@ import type { Clock, Timer } from "../env/clock.ts";
 import type { Log } from "../env/log.ts";
 
 /**
- * The lifetime of one simulated process. This class wraps all I/O interfaces (effects) that the process uses, so that
- * killed code never resumes. After `end`, pending and new calls never settle, timers do not fire, streams yield nothing
- * and nothing is logged. Operations that a disk or the container runtime had already accepted still complete.
+ * The lifetime of one simulated process. This class wraps every I/O interface that the process uses, so that its code
+ * never resumes once it is killed. After `end()`, calls never settle (even those already pending), timers do not fire,
+ * streams yield nothing and nothing is logged. Operations that a disk or the container runtime had already accepted
+ * still complete.
  */
 export class ProcessLifetime {
   #hasEnded = false;
@@ -47,7 +48,10 @@ export class ProcessLifetime {
     };
   }
 
-  /** Wraps an effect so that its methods, and the objects that they return, stop working when the process ends. */
+  /**
+   * Wraps an I/O interface so that its methods stop working when the process ends. Objects returned by those methods
+   * are wrapped too.
+   */
   bind<T extends object>(effect: T): T {
     return new Proxy(effect, {
       get: (target, key) => {
@@ -97,8 +101,8 @@ export class ProcessLifetime {
 }
 
 /**
- * Returns the result of any call by a dead process. It acts both as a promise that never settles and as a stream that
- * never yields.
+ * Creates the value that every I/O call returns once the process is dead. The value works both as a promise that never
+ * settles and as a stream that never yields.
  */
 function neverSettles(): Promise<never> & AsyncIterable<never> {
   const never = new Promise<never>(() => undefined);

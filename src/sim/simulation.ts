@@ -129,7 +129,8 @@ function forbidEffects(): () => void {
   );
   replace(crypto, "subtle", subtle);
   simulateAge(replace);
-  // Replace scrypt with a fast hash, because virtual time would advance while another thread computed the real one.
+  // Replace scrypt with a fast synchronous hash. The real scrypt runs on another thread, and virtual time would advance
+  // unpredictably in the meantime.
   replace(nodeCrypto, "scrypt", (input: string, salt: string, bytes: number, _: object, done: ScryptCallback) =>
     done(null, nodeCrypto.createHash("sha512").update(salt).update(input).digest().subarray(0, bytes)),
   );

@@ -1,7 +1,8 @@
 /**
  * Simulates a store cluster in virtual time. It runs the real Raft, write-ahead log and state machine on simulated
- * disks and a simulated network. A witness is a member that votes but stores no data. It is either a process, or a
- * "register": a record in external storage, without a process.
+ * disks and a simulated network. A witness is a member that votes but stores no data. A "register witness" has no
+ * process: it is only a record in external storage. A "slot" is what a new member needs in order to join: the cluster
+ * ID, its member ID and the member list.
  */
 import type { Clock, Timer } from "../env/clock.ts";
 import type { Disk } from "../env/disk.ts";
@@ -302,6 +303,7 @@ export class StoreCluster {
   witness: WitnessMachine | undefined;
   /** Simulated storage for a witness that has no process. */
   readonly registers: SimulatedWitnessRegisters;
+  /** The witness storage that the members actually use: `simulatedRegisters`, unless the options supply another. */
   readonly witnessRegisters: WitnessRegisters;
   #hasRegisterWitness = false;
   readonly options: Partial<EmbeddedStoreOptions>;

@@ -115,7 +115,10 @@ export class ByteWriter {
 const scratch = new Uint8Array(8);
 const scratchView = new DataView(scratch.buffer);
 
-/** Reads what ByteWriter wrote. Reading past the end throws RangeError, to which the caller can add the file name. */
+/**
+ * Reads what ByteWriter wrote. Reading past the end throws a RangeError. The error does not name a file, so the caller
+ * may want to add that.
+ */
 export class ByteReader {
   readonly #bytes: Uint8Array;
   /** The offset of the next byte to read. */

@@ -11,7 +11,10 @@ export interface Member {
    * Where the member listens for peers, such as "192.0.2.7:2380". Only a hint, because a peer is identified by its key.
    */
   readonly peerAddresses: readonly string[];
-  /** The API URL ("https://192.0.2.7:6443"), then the etcd client port if there is one ("etcd://192.0.2.7:2379"). */
+  /**
+   * The API URL ("https://192.0.2.7:6443"), followed by the etcd URL if the member serves etcd clients
+   * ("etcd://192.0.2.7:2379").
+   */
   readonly clientUrls: readonly string[];
   /**
    * The base64 SHA-256 of the member's public key (its SubjectPublicKeyInfo). Any peer that holds the private key is
@@ -39,17 +42,17 @@ export interface MemberConnection {
   /** The remote address. */
   readonly address: string | undefined;
   readonly roundTripMs: number | undefined;
-  /**
-   * Set if the peer rejects this member as a duplicate: another process is already connected to the peer with this
-   * member's key.
-   */
+  /** Set if the peer rejects us as a duplicate, because another process is already connected to it with our key. */
   readonly hasOurKey?: true;
   /**
    * Set if a second process tried to connect with this peer's key. Holds the second process's address, and the time
    * since its last connection was rejected.
    */
   readonly clone?: { readonly address: string; readonly agoMs: number };
-  /** How long the peer has been disconnected. `wasThere` is false if it has not connected since this member started. */
+  /**
+   * Set while the peer is disconnected. `forMs` is the duration so far. `wasEverConnected` is false if the peer has not
+   * connected since this member started.
+   */
   readonly missing?: { readonly forMs: number; readonly wasThere: boolean } | undefined;
 }
 
@@ -72,9 +75,9 @@ export interface ClusterStore extends Store {
   /** The member list as applied on this member. */
   members(): readonly Member[];
   /**
-   * Whether this member appears to have been removed: it has applied its own removal, or most other voters reject its
-   * connections. The second condition can be temporary while those voters start. A member whose key is listed under a
-   * new ID does not count as removed.
+   * Whether this member appears to have been removed. That is the case if either:
+   * - It has applied its own removal, and its key has not been added again under a new ID.
+   * - Most other voters reject its connections. This can be temporary while those voters start.
    */
   wasRemoved(): boolean;
   /** Whether this member has applied its own removal. Unlike `wasRemoved`, this is final. */
@@ -86,8 +89,9 @@ export interface ClusterStore extends Store {
   /** Explains why there is no leader: which members are unreachable, for how long, and what to do. */
   noLeaderReason(): string;
   /**
-   * Adds a member. An existing member with the same key is removed in the same step, because a host joins again only if
-   * it has lost its data, including its votes and acknowledgements. This also makes a join safe to retry.
+   * Adds a member, and removes any existing member with the same key in the same step. A host rejoins only after losing
+   * its data, so it can no longer honor the votes and acknowledgements of its old ID. Replacing the old member also
+   * makes a join safe to retry.
    */
   memberAdd(member: NewMember): Promise<Member>;
   /** Promotes a learner to a voter. Fails with InvalidArgument if the member lags or is not a learner. */

@@ -74,23 +74,23 @@ export interface EmbeddedStoreOptions {
    */
   readonly corruptionCheckIntervalMs?: number;
   /**
-   * How long a request waits for a leader and a quorum before it fails with Unavailable. Default 10 s. Requests fail
-   * immediately once there has been no leader for longer than an election takes.
+   * How long a request waits for a leader and a quorum before it fails with Unavailable. Default 10 s. If the cluster
+   * has already been leaderless for longer than a normal election, requests fail immediately.
    */
   readonly requestTimeoutMs?: number;
   /**
-   * How reads are made linearizable. "quorum" (the default) consults the other members each time and trusts no clock.
-   * With "lease", the leader responds immediately if it has heard from a quorum within the last second. DESIGN.md lists
-   * the assumptions about clocks.
+   * How reads are made linearizable. With "quorum" (the default), the leader contacts the other members for each read,
+   * so correctness does not depend on clocks. With "lease", the leader responds immediately if it has heard from a
+   * quorum within the last second. DESIGN.md lists the assumptions about clocks.
    */
   readonly reads?: "quorum" | "lease";
   /** Overrides which kinds of log entry this release supports. For tests only. */
   readonly versions?: EntryVersions;
-  /** If absent, the store has a single member and uses no network. */
+  /** The settings for connecting to other members. Without them, the store has a single member and uses no network. */
   readonly cluster?: ClusterOptions;
   /**
-   * The IDs and member list with which to join an existing cluster if the directory is empty. If absent, a new cluster
-   * is bootstrapped.
+   * The IDs and member list for joining an existing cluster. Used when the directory is empty. Without this option, an
+   * empty directory bootstraps a new cluster.
    */
   readonly slot?: MemberSlot;
   /**
@@ -161,8 +161,8 @@ async function startFromDisk(options: EmbeddedStoreOptions): Promise<ClusterStor
     if (options.slot !== undefined) await writeMembersFile(disk, directory, options.slot);
     snapshot = await createInitialSnapshot(options);
   } else {
-    // The previous process may have been killed between renaming the snapshot and syncing the directory. The rename
-    // must be durable before the segments that the snapshot covers are deleted.
+    // The previous process may have been killed between renaming the snapshot and syncing the directory. Sync now,
+    // because the rename must be durable before any WAL segments are deleted in favor of the snapshot.
     await disk.syncDirectory(directory);
   }
   if (!hasLog && snapshot.state.index > bootstrapIndex) {
@@ -285,6 +285,7 @@ class EmbeddedStore implements ClusterStore {
       snapshot,
       walContents,
     );
+    // A register is external storage that acts as the witness (a voter without data).
     const hasRegister = cluster?.witness !== undefined;
     const guardRename = cluster?.guardRename;
     this.#memberChanges = new MemberChanges({ replica: this.#replica, clock, random, hasRegister, guardRename });
@@ -300,7 +301,7 @@ class EmbeddedStore implements ClusterStore {
     });
   }
 
-  /** Resolves once the state is known to be no older than any acknowledged write. */
+  /** Resolves once this member is known to have applied every acknowledged write. */
   async #becomeReady(): Promise<void> {
     const { log } = this.#options;
     while (true) {
@@ -420,7 +421,7 @@ class EmbeddedStore implements ClusterStore {
     const members = this.members();
     const ownKey = this.#options.cluster?.publicKey;
     const isOwn = ({ id, publicKey }: Member) => id === this.#replica.memberId || publicKey === ownKey;
-    // A joining member is also missing from its own list until it has caught up.
+    // Require `#isCaughtUp`, because a member that is still joining is not in its own member list either.
     return this.#isCaughtUp && members.length > 0 && !members.some(isOwn);
   }
 
@@ -474,7 +475,10 @@ class EmbeddedStore implements ClusterStore {
 
   // Leader-only requests
 
-  /** Handles requests that only the leader can serve, because it times the leases and tracks each member's progress. */
+  /**
+   * Handles requests that only the leader can serve, because only the leader tracks lease expiry and each member's
+   * progress.
+   */
   async #handleLeaderRequest(publicKey: string, call: LeaderRequest): Promise<PeerResponse> {
     const { state } = this.#replica;
     switch (call.type) {
@@ -590,6 +594,10 @@ class EmbeddedStore implements ClusterStore {
     );
   }
 
+  /**
+   * Runs the quota check, the corruption check and compaction. A leader is active once it has applied an entry of its
+   * own term.
+   */
   #maintain(isActiveLeader: boolean): void {
     if (isActiveLeader) {
       this.#checkQuota();

@@ -58,8 +58,9 @@ class Model {
 type Step =
   | { readonly type: "put"; readonly key: string; readonly value: string }
   | { readonly type: "delete"; readonly from: string; readonly to: string };
-// In an action, `back` is a number of revisions to go back. A `guard` compares a key's mod revision with its true value
-// minus `back`, so it passes only if `back` is 0.
+// For "compact" and "read", `back` is the number of revisions before the current one. A transaction's `guard` is a
+// comparison on a key's mod revision. Its `back` is subtracted from the correct value, so the guard passes only if
+// `back` is 0.
 type Action =
   | {
       readonly type: "txn";

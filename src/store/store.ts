@@ -42,7 +42,10 @@ export interface Store {
 
 export interface KeyValue {
   readonly key: Uint8Array;
-  /** The key as a Latin-1 string, if the store has it in that form. Using it for lookups avoids allocating `key`. */
+  /**
+   * The key as a Latin-1 string. Set only if the store keeps keys in that form. Prefer it for lookups, because reading
+   * `key` may allocate.
+   */
   readonly name?: string;
   readonly value: Uint8Array;
   readonly createRevision: number;
@@ -116,8 +119,8 @@ export interface TxnRequest {
   readonly success: readonly Operation[];
   readonly failure: readonly Operation[];
   /**
-   * If set, the transaction fails with Unavailable unless this is the leader's current term. This stops a former leader
-   * from writing.
+   * The leadership term in which the caller is acting. If it is set and is not the current term, the transaction fails
+   * with Unavailable. This stops a former leader from writing.
    */
   readonly term?: number;
 }

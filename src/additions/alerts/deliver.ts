@@ -47,10 +47,11 @@ const truncate = (text: string, maxLength: number) =>
   text.length > maxLength ? `${text.slice(0, maxLength)}...` : text;
 
 /**
- * Sends the message to the target. Errors include only the host of the target's URL, because the path may be secret.
+ * Sends the message to the target. Error messages name the target's host but not the URL's path, which may be secret.
  */
 export async function deliver(target: Target, message: AlertPayload, context: DeliveryContext): Promise<void> {
   if ("mail" in target) {
+    // `mail` lists the recipients. `plain` allows sending without TLS.
     const { mail, from, server, user, password, ca, plain } = target;
     const { title: subject, body: text } = message;
     const credentials = user === undefined ? {} : { user, password: password ?? "" };
@@ -90,8 +91,8 @@ async function sendRequest(
   init: RequestInit,
 ): Promise<void> {
   const { host } = new URL(url);
-  // A 2xx status confirms delivery, so do not wait for the response body. Retry a POST only if the target did not
-  // process it.
+  // `stream` returns the response without waiting for its body, because a 2xx status already confirms delivery. To
+  // avoid duplicate alerts, a POST is retried only if the target did not process it.
   const retry = init.method === "GET" ? "always" : "unprocessed";
   const limits = { totalMs: deliveryTimeoutMs, attempts: 3, maxBytes: 1 << 20, stream: true, retry } as const;
   const response = await httpClient.fetch(url, { ...init, isOutside: true, limits }).catch((error: unknown) => {

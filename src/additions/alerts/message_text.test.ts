@@ -4,6 +4,9 @@ import type { Alert } from "./state.ts";
 
 const nowMs = Date.parse("2026-12-20T02:20:00Z");
 const context = { cluster: "harbour", nowMs, timeZone: "Europe/Berlin" };
+/**
+ * Builds an alert in its stored form. `gravity` is the severity, and `told` records which targets have been notified.
+ */
 const alert = (key: string, finding: string): Alert => ({
   key,
   gravity: "high",
@@ -29,6 +32,7 @@ test("a message has the problem, its start time, its impact and a command to run
 });
 
 test("a resolved message gives the duration, and a long list of alerts is truncated", () => {
+  // `goneMs` is the time when the problem was resolved.
   const cleared = { ...web, sinceMs: nowMs - 2 * 3_600_000, goneMs: nowMs - 3_600_000 };
   const resolved = messageText({ firing: [], reminders: [], resolved: [cleared] }, context);
   expect(resolved.title).toBe("harbour: resolved: shop/web is down");

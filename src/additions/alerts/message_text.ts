@@ -15,7 +15,7 @@ export interface MessageContext {
   readonly timeZone: string;
 }
 
-/** The maximum number of alerts that a message lists. For further alerts, it gives only a count. */
+/** A message lists at most this many active alerts and this many resolved alerts. The rest are only counted. */
 const maxListed = 8;
 
 const capitalize = (text: string) => text.slice(0, 1).toUpperCase() + text.slice(1);
@@ -45,7 +45,7 @@ function titleOf(active: readonly Alert[], resolved: readonly Alert[]): string {
     : `${resolved.length} problems resolved`;
 }
 
-/** Shortens a finding for the title, by dropping the details after the first colon. */
+/** Shortens a problem's description for the title, by dropping the details after the first colon. */
 function shortenForTitle(text: string): string {
   const [head = ""] = text.split(": ");
   return head.length > 100 ? `${head.slice(0, 97)}...` : head;

@@ -7,6 +7,7 @@ import { type AlertState, noAlerts } from "./state.ts";
 const minuteMs = 60_000;
 const startMs = Date.parse("2026-12-19T03:00:00Z");
 
+/** Builds a finding, which is a problem that a health check detected. `about` names the affected object. */
 function finding(id: Finding["id"], about?: string, severity: Severity = "high"): Finding {
   return {
     id,
@@ -20,9 +21,9 @@ function finding(id: Finding["id"], about?: string, severity: Severity = "high")
 }
 
 /**
- * Simulates alerting minute by minute. Returns the final state, and one line for each message that the target received.
- * A line starts with the minute, as in "3 +NodeLost n1". "+" marks a new alert, "-" a resolved alert and "=" a
- * reminder.
+ * Simulates alerting minute by minute. Returns the final state, and one line for each message that the notification
+ * target "ops" received. A line starts with the minute, as in "3 +NodeLost n1". "+" marks a new alert, "-" a resolved
+ * alert and "=" a reminder.
  */
 function simulateAlerting(
   minutes: number,
@@ -124,6 +125,7 @@ test("a target that becomes reachable again is notified only of current problems
     finding("NoBackup"),
     finding("AppDown", "test/a"),
   ];
+  // `least` is the earlier name of `minSeverity`.
   const settings = { ignore: ["NoBackup", "AppDown test/*"], least: "high" };
   expect(simulateAlerting(60, findings, { settings, fails: (minute) => minute < 40 }).said).toEqual(["40 +SwapFull"]);
 });
@@ -133,7 +135,7 @@ test("a new leader continues from the stored state", () => {
   const { state } = simulateAlerting(10, () => down);
   expect(simulateAlerting(10, () => down, { state, from: 10 }).said).toEqual([]);
   expect(simulateAlerting(10, () => [], { state, from: 10 }).said).toEqual(["13 -AppDown shop/web"]);
-  // The new leader's clock is correct, and the previous leader's was a year ahead.
+  // The resolution is still sent if the previous leader's clock was a year ahead of the new leader's clock.
   expect(simulateAlerting(10, () => [], { state, from: -365 * 24 * 60 }).said).toEqual([
     `${-365 * 24 * 60 + 3} -AppDown shop/web`,
   ]);

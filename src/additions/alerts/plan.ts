@@ -1,7 +1,12 @@
 /**
- * Pure functions that decide which alerts to send to which target (such as a webhook), and when. An alert's `told`
- * field records when each target was last notified, `goneMs` is the time when the problem was resolved, and `gravity`
- * is its severity. DESIGN.md lists the guarantees.
+ * Pure functions that decide which alerts to send to which target (such as a webhook), and when. Each alert tracks one
+ * finding, which is a problem that a health check detected. DESIGN.md lists the guarantees.
+ *
+ * The stored state uses these field names:
+ * - `gravity`: the alert's severity.
+ * - `told`: for each target, when the alert was last sent to it.
+ * - `goneMs`: when the problem was resolved.
+ * - `lastMs`: for each target, when any message was last sent to it.
  */
 import { type Finding, type Severity, severities } from "../diagnosis/finding.ts";
 import type { AlertSettings } from "./settings.ts";
@@ -15,14 +20,17 @@ export interface Message {
 }
 
 /**
- * When a message is sent, alerts that are not due yet are included if they are at least this old. A younger alert may
- * be transient.
+ * If a message is being sent anyway, it also includes pending alerts of at least this age. Younger alerts are left out,
+ * because they may be transient.
  */
 const minGroupAgeMs = 30_000;
 
 const isMoreSevere = (one: Severity, other: Severity) => severities.indexOf(one) < severities.indexOf(other);
 
-/** The time since `fromMs`. A future `fromMs` was recorded before the clock was set back, and counts as long ago. */
+/**
+ * Returns the time since `fromMs`. If `fromMs` is in the future, the clock has been set back. The result is then
+ * infinite, so that messages are not delayed.
+ */
 const elapsedMs = (fromMs: number, nowMs: number) => (fromMs > nowMs ? Number.POSITIVE_INFINITY : nowMs - fromMs);
 
 export const keyOf = ({ id, about }: Finding) => (about === undefined ? id : `${id} ${about}`);
@@ -106,7 +114,8 @@ const sortBySeverity = (alerts: readonly Alert[]) =>
 export function recordDelivery(state: AlertState, target: string, message: Message, nowMs: number): AlertState {
   const sentKeys = new Set([...message.firing, ...message.reminders].map(({ key }) => key));
   const resolvedKeys = new Set(message.resolved.map(({ key }) => key));
-  // An alert that cleared while the message was in flight is restored, so that the target gets its resolution.
+  // If a problem cleared while the message was in flight, its alert may have been dropped from the state. Add the alert
+  // back, so that the target is also notified of the resolution.
   const clearedAlerts: Alert[] = message.firing
     .filter(({ key }) => !state.alerts.some((alert) => alert.key === key))
     .map((alert) => ({ ...alert, told: {}, goneMs: nowMs }));

@@ -1,14 +1,17 @@
 /**
- * Reads and writes the data of the ConfigMap wherry-alerts, which holds the delivery state of alerts. The next leader,
- * `wherry status` and administrators read it.
+ * Reads and writes the alert report, which records the delivery state of alerts in the ConfigMap wherry-alerts. The
+ * report is read by `wherry status`, by administrators, and by the next leader after a failover.
  */
 import { z } from "zod";
 import { AlertState } from "./state.ts";
 
-/** An annotation on the wherry-alerts Secret that requests a test message. Its value is copied into the report. */
+/** Setting this annotation on the wherry-alerts Secret requests a test message (called a "trial" in stored names). */
 export const testAlertAnnotation = "wherry.io/alerts-trial";
 
-/** The result of a test message. `asked` is the value of the annotation that requested it. */
+/**
+ * The result of a test message. `asked` identifies the request: it is a copy of the annotation's value. `results` has
+ * one entry for each target (`to`).
+ */
 export const TestAlert = z.object({
   asked: z.string(),
   results: z.array(z.object({ to: z.string(), problem: z.string().optional() })),

@@ -26,7 +26,10 @@ const Ntfy = z.strictObject({
 });
 type KeyAndValue<T> = readonly [key: string, value: T | undefined];
 
-/** The value of a key that is also accepted under its earlier name. It is an error if the two values differ. */
+/**
+ * Returns the value of a renamed key, which may be set under its new or its old name. Reports an error if both are set
+ * and their values differ.
+ */
 function valueOfRenamedKey<T>(
   context: z.RefinementCtx,
   [key, value]: KeyAndValue<T>,
@@ -80,7 +83,10 @@ const describeIssue = (issue: z.core.$ZodIssue) =>
     : issue.message;
 
 const targetSchemas = { ntfy: Ntfy, webhook: Webhook, mail: Mail };
-/** Selects the schema by the key ntfy, webhook or mail, so that errors refer only to that type of target. */
+/**
+ * Validates a target against the one schema that matches its type key (`ntfy`, `webhook` or `mail`). A union of the
+ * schemas would also report errors for the other types.
+ */
 const TargetSchema = z.record(z.string(), z.unknown()).transform((value, context): Target => {
   const kind = (["ntfy", "webhook", "mail"] as const).find((name) => name in value);
   if (kind === undefined) {
@@ -102,11 +108,12 @@ const severity = z.enum(["high", "medium", "low"], { error: "must be high, mediu
 const AlertsFile = z.strictObject({
   /** The cluster's name in messages. */
   name: z.string().min(1).max(60).default("Wherry"),
+  // The targets that alerts are sent to.
   to: z.array(TargetSchema).max(20).default([]),
   /** A URL that is called periodically, so that an external monitor notices when the cluster is down. */
   heartbeat: Heartbeat.optional(),
   minSeverity: severity.optional(),
-  /** How long a problem, or its resolution, must last before it is reported. */
+  /** How long a problem must last before an alert is sent. The same delay applies before its resolution is sent. */
   for: duration.optional(),
   /** The minimum time between two messages to one target. Changes in between go into the next message. */
   minInterval: duration.optional(),
@@ -117,9 +124,9 @@ const AlertsFile = z.strictObject({
     .string()
     .regex(new RegExp(`^${timePattern}-${timePattern}$`), "must be a time range such as 22:00-07:00")
     .optional(),
-  /** Findings that raise no alert, such as "NoBackup" or "AppDown test/*". */
+  /** The problems to ignore, such as "NoBackup" or "AppDown test/*". */
   ignore: z.array(z.string()).default([]),
-  // The earlier names of heartbeat, minSeverity, for and minInterval.
+  // The following keys are the earlier names of `heartbeat`, `minSeverity`, `for` and `minInterval`, in that order.
   alive: Heartbeat.optional(),
   least: severity.optional(),
   wait: duration.optional(),

@@ -1,19 +1,22 @@
 import { z } from "zod";
 
 /**
- * An alert for one problem. It is stored when the problem is detected. It is deleted once every target (such as a
- * webhook) that received the alert has also been notified of the resolution.
+ * An alert for one problem. The alert is stored when the problem is detected, and is sent to targets such as webhooks.
+ * It is deleted once all of those targets have been notified of the resolution.
  */
 export const Alert = z.object({
-  /** The finding's ID and subject, such as "NodeNotReady n2". */
+  /** The type of problem and the affected object, such as "NodeNotReady n2". */
   key: z.string(),
   /** The severity. The field keeps its old name so that a leader on an earlier release can read the state. */
   gravity: z.enum(["high", "medium", "low"]),
+  // A description of the problem.
   finding: z.string(),
+  // The problem's impact.
   risk: z.string(),
+  // A command that diagnoses or fixes the problem.
   command: z.string(),
   sinceMs: z.number(),
-  /** When the problem was first observed to be gone. */
+  /** When the problem was found to be resolved. Absent while the problem lasts. */
   goneMs: z.number().optional(),
   /** For each target: when this alert was last sent to it, and the severity at that time. */
   told: z.record(z.string(), z.object({ atMs: z.number(), gravity: z.enum(["high", "medium", "low"]) })),

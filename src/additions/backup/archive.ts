@@ -30,12 +30,11 @@ export const Manifest = z.object({
   oldestRevision: z.int(),
   /** The Wherry version that wrote the backup, such as "0.1.0". */
   wherry: z.string(),
-  /** The flags of `wherry up`, with their values, that a restored server must also use. */
+  /** The `wherry up` flags and values that a restored server must also use. */
   settings: z.record(z.string(), z.string()),
   /**
-   * True if the backup includes volume data, in which case a key file and a volume manifest are stored next to the
-   * archive. False if it contains only Kubernetes objects. Absent if the client or the server that took the backup ran
-   * an earlier release.
+   * True if the backup includes volume data. A key file and a volume manifest are then stored next to the archive.
+   * False if the backup contains only Kubernetes objects. Absent if an older client or server took the backup.
    */
   hasVolumeData: z.boolean().optional(),
 });

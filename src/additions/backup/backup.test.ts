@@ -180,6 +180,7 @@ describe("a backup directory", () => {
 
   test("keeps the newest backups and leaves no incomplete files behind", async () => {
     const disk = await diskWithEmptyDirectory();
+    // The owner is part of each file name. It identifies the cluster and the schedule that wrote the backup.
     const owner = ownerOf("the-uid", "1", "nightly");
     let latest = "";
     for (const minute of [0, 1, 2]) {
@@ -196,6 +197,7 @@ describe("a backup directory", () => {
     }
     await disk.writeFileAtomic("/backups/letter", bytes("mine"));
     const retention = { schedule: { keep: 2 }, owner, storeClusterId: "1", latestBackup: latest };
+    // `unadoptedCount` counts this cluster's backups from other schedules, which must not be pruned.
     expect(await prune(destinationOn(disk), retention, new AbortController().signal)).toEqual({ unadoptedCount: 0 });
     expect((await listBackups(destinationOn(disk))).map(({ created }) => created)).toEqual([
       "2026-11-23T12:02:00Z",

@@ -12,7 +12,10 @@ export interface BackupView {
   readonly to: string;
 }
 
-/** How late a backup may be before it is reported as missed. This allows for a leader change or a failed attempt. */
+/**
+ * How late a backup may be before it is reported as missed. The grace period leaves time for a leader change or a
+ * retry.
+ */
 const graceMs = 30 * 60_000;
 
 /** Describes a failed or missed backup. Returns undefined if there is no problem. */

@@ -32,7 +32,8 @@ export class TestBucket {
   /** The retry delays that the client requested. They are recorded, but not waited for. */
   readonly delaysMs: number[] = [];
   /**
-   * Called for every request. If it returns a response, that response is sent and the bucket does not see the request.
+   * Called for every request. Return a response to bypass the bucket, or undefined to let the bucket handle the
+   * request.
    */
   intercept: (request: RecordedRequest) => Response | undefined = () => undefined;
   readonly #parts: Uint8Array[] = [];
@@ -41,6 +42,7 @@ export class TestBucket {
     now: () => 0,
     monotonicMs: () => 0,
     schedule: (delayMs, callback) => {
+      // Retry delays fire immediately. Longer timers are request timeouts, and never fire.
       const isRetryDelay = delayMs <= 60_000;
       if (isRetryDelay) {
         this.delaysMs.push(delayMs);

@@ -93,7 +93,7 @@ async function sizeOf(disk: Disk, path: string): Promise<number> {
       await file.close();
     }
   } catch (error) {
-    // A directory or an unreadable file is not a backup.
+    // Report size 0 for a directory or an unreadable file, because neither is a usable backup.
     if (error instanceof DiskError) return 0;
     throw error;
   }

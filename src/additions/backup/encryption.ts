@@ -1,6 +1,6 @@
 /**
  * Backups are compressed with gzip and encrypted in the age format (age-encryption.org/v1), so `age -d FILE | tar xz`
- * also extracts them. The library is loaded on first use.
+ * also extracts them. The age library is loaded on first use.
  */
 import { bodyChunks } from "../../env/http.ts";
 import { describeError } from "../../env/log.ts";
@@ -10,22 +10,25 @@ import { BackupError } from "./backup_error.ts";
 export type Encryption =
   | {
       readonly passphrase: string;
-      /** The scrypt cost (log2). The default, 18, takes a second and 256 MiB. Each step down halves both. */
+      /**
+       * The scrypt cost, as a power of two. The default of 18 needs one second and 256 MiB of memory. Lowering the
+       * value by 1 halves both.
+       */
       readonly workFactor?: number;
     }
   /** age public keys ("age1..."). The secret key of any one recipient decrypts the backup. */
   | { readonly recipients: readonly string[] };
 
 /**
- * A lower scrypt cost that takes a tenth of a second and 32 MiB. Servers use it so that encrypting a backup does not
- * slow them down. Small hosts also use it.
+ * A lower scrypt cost, which needs 0.1 s and 32 MiB of memory. It is used on small hosts, and for backups that a
+ * running server encrypts, so that the server is not slowed down.
  */
 export const lightWorkFactor = 15;
 
 /** The passphrase or the secret keys to decrypt a backup with. */
 export type Decryption = { readonly passphrase: string } | { readonly identities: readonly string[] };
 
-/** The passphrase or key is not the one that the backup was encrypted with, or is malformed. */
+/** The passphrase or secret key is malformed, or does not match the backup. */
 export class WrongKeyError extends BackupError {}
 
 /** Returns the secret keys in an identity file written by age-keygen. */

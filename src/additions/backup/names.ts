@@ -12,7 +12,7 @@ export interface Owner {
 export interface BackupName {
   /** When the backup was taken, in RFC 3339 format. */
   readonly created: string;
-  /** Absent for manual backups, and for scheduled backups of releases that did not record an owner. */
+  /** Absent for manual backups, and for scheduled backups that an older release took. */
   readonly owner?: Owner;
 }
 
@@ -21,8 +21,8 @@ const pattern = /^wherry-(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)(\d\d)Z(?:-([0-9a-f]{8}
 const shortHash = (text: string) => createHash("sha256").update(text).digest("hex").slice(0, 8);
 
 /**
- * Returns the cluster and schedule hashes that appear in the names of a schedule's backups. Unlike `clusterUid`,
- * `storeClusterId` changes with every restore.
+ * Returns the owner that is recorded in the file names of a schedule's backups. A restore keeps `clusterUid`, but
+ * generates a new `storeClusterId`.
  */
 export function ownerOf(clusterUid: string, storeClusterId: string, scheduleId: string): Owner {
   return { cluster: shortHash(clusterUid), writer: shortHash(`${storeClusterId}/${scheduleId}`) };

@@ -44,6 +44,7 @@ export function objectsOf(
   const namespaceNames = new Set<string>();
   for (const keyValue of headsAt(snapshot, targetRevision)) {
     const key = keyOfName(keyValue.name);
+    // A key is /registry/GROUP/PLURAL/NAMESPACE/NAME, or /registry/GROUP/PLURAL/NAME for a cluster-scoped object.
     const [, root, group, plural = "", first, second] = key.split("/");
     if (root !== "registry") continue;
     const isNamespace = group === "core" && plural === "namespaces" && second === undefined;

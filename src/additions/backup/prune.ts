@@ -9,7 +9,7 @@ export interface PruneOptions {
   readonly schedule: Pick<BackupSchedule, "keep" | "retention" | "adopted" | "released">;
   /** The cluster and schedule hashes in the names of this schedule's backups. */
   readonly owner: Owner;
-  /** The store's cluster ID, which every restore replaces. */
+  /** The store's cluster ID, which changes with every restore. */
   readonly storeClusterId: string;
   /** The backup that was just verified. It is always kept, even if a wrong clock makes others look newer. */
   readonly latestBackup: string;
@@ -23,16 +23,16 @@ export interface PruneOptions {
 export interface PrunePlan {
   readonly backupsToRemove: readonly string[];
   /**
-   * The number of this cluster's backups that the schedule may not prune. They were written by an earlier schedule or
-   * before a restore, and the user has not handed them to this schedule with `wherry backup adopt`.
+   * The number of this cluster's backups that the schedule must not prune, because they were written by an earlier
+   * schedule or before a restore. The user can assign them to this schedule with `wherry backup adopt`.
    */
   readonly unadoptedCount: number;
 }
 
 /** Whether the schedule may prune this backup: the schedule either wrote it or adopted it (`wherry backup adopt`). */
 export function isManaged(name: string, { schedule, owner, storeClusterId }: PruneOptions): boolean {
-  // Use the list of adopted backups only if it was recorded under the store's current cluster ID (`incarnation`). A
-  // backup contains this list too, and the list must not apply to a cluster that is restored from that backup.
+  // Ignore adoptions that were made before a restore. A restored cluster inherits the list of adopted backups, but must
+  // not prune them. `incarnation` is the store's cluster ID at the time of the adoption.
   const adopted = schedule.adopted?.incarnation === storeClusterId ? schedule.adopted : undefined;
   const backup = parseBackupName(name);
   if (backup === undefined) return false;
@@ -59,8 +59,8 @@ export interface PruneResult {
 }
 
 /**
- * Deletes the backups that the policy does not retain, their key files and manifests, and this schedule's incomplete
- * files. Never throws: failures are reported in the result.
+ * Deletes expired backups together with their key files and manifests. Also deletes the partial files that this
+ * schedule left behind. Never throws: failures are reported in the result.
  */
 export async function prune(
   destination: Destination,

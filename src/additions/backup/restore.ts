@@ -51,9 +51,9 @@ export async function checkEmpty(disk: Disk, dataDir: string): Promise<void> {
 }
 
 /**
- * Writes the backup's credentials and store into the data directory. The store is renamed into place only after
- * everything else is durable. If the restore is interrupted before that, `wherry up` does not create a new cluster in
- * the directory, and the restore can be run again.
+ * Writes the backup's credentials and store into the data directory. The store is renamed into place last, once
+ * everything else is durable. An interrupted restore can therefore be run again. In the meantime, `wherry up` refuses
+ * to create a new cluster in the directory.
  */
 export async function restoreBackup(backup: Backup, options: RestoreOptions, env: RestoreEnv): Promise<RestoreResult> {
   const { disk } = env;

@@ -51,8 +51,8 @@ export function restorableObjects(objects: readonly BackedUpObject[]): Restorabl
     .filter(({ plural, object }) => {
       const metadata = asRecord(object.metadata);
       const owners = Array.isArray(metadata.ownerReferences) ? metadata.ownerReferences.map(asRecord) : [];
-      // Skip an object that its controller will re-create. A re-created PersistentVolumeClaim would be empty, so a
-      // claim is skipped only if it is a pod's ephemeral volume.
+      // Skip an object if its controller will re-create it. PersistentVolumeClaims are an exception, because a
+      // re-created claim would be empty. Only the claims of ephemeral volumes, which a pod owns, are skipped.
       const isControlled =
         !hasGeneratedData(plural) &&
         owners.some(
@@ -93,15 +93,15 @@ function targetKey({ apiVersion, kind, name }: AnyRecord): string {
 }
 
 /**
- * Sets one replica on a workload that an autoscaler had scaled to zero. The restored autoscaler has no status. It would
- * take zero replicas to mean that a user paused the workload, and would never scale it up.
+ * Gives one replica to a workload that an autoscaler had scaled to zero. The restored autoscaler loses its ScaledToZero
+ * condition. At zero replicas, it would assume that a user had paused the workload, and would never scale it up.
  */
 const withOneReplica = (object: AnyRecord): AnyRecord => ({
   ...object,
   spec: { ...asRecord(object.spec), replicas: 1 },
 });
 
-/** Whether a pod or Job has finished. It is then not restored, because it would run again. */
+/** Whether a pod or Job has finished. Finished pods and Jobs are not restored, because they would run again. */
 function hasFinished(plural: string, { phase, conditions }: AnyRecord): boolean {
   if (plural === "pods") return phase === "Succeeded" || phase === "Failed";
   if (plural !== "jobs" || !Array.isArray(conditions)) return false;
@@ -138,7 +138,8 @@ function withoutClusterState(plural: string, object: AnyRecord): AnyRecord {
     }
     case "secrets": {
       if (object.type !== "kubernetes.io/service-account-token") return base;
-      // The restored ServiceAccount has a new UID. The token controller fills in the Secret again.
+      // Drop the old UID and token, because the restored ServiceAccount has a new UID. The token controller fills in
+      // both again.
       const newMetadata = { ...metadata, annotations: without(annotations, "kubernetes.io/service-account.uid") };
       return { ...without(base, "data"), metadata: newMetadata };
     }

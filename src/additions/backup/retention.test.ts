@@ -6,7 +6,10 @@ import { describeRetention, retentionFields } from "./retention.ts";
 const owner = ownerOf("uid", "1", "schedule");
 const schedule = retentionFields({ last: 2, daily: 3, weekly: 2, monthly: 3 });
 
-/** Takes a backup every twelve hours until Wednesday, 16 December, and prunes after each. */
+/**
+ * Takes a backup every twelve hours from 1 August to Wednesday, 16 December, and prunes after each backup. Returns the
+ * times of the remaining backups, such as "10-31T15" for 31 October at 15:00.
+ */
 function runSchedule(needed: readonly string[] = []): (string | undefined)[] {
   let names: string[] = [];
   for (let atMs = Date.parse("2026-08-01T03:00Z"); atMs < Date.parse("2026-12-17"); atMs += 12 * 3_600_000) {

@@ -9,8 +9,9 @@ export const policyOf = ({ keep, retention }: RetentionFields): RetentionPolicy 
   retention ?? { last: keep, daily: 0, weekly: 0, monthly: 0 };
 
 /**
- * Converts a policy to the schedule's fields. Earlier releases read only `keep`. If the policy has daily, weekly or
- * monthly backups, `keep` is set very high, so that a leader that runs an earlier release does not delete them.
+ * Converts a policy to the schedule's fields. Older releases ignore `retention` and keep only the newest `keep`
+ * backups. If the policy retains daily, weekly or monthly backups, `keep` is therefore set very high. Otherwise a
+ * leader on an older release would delete those backups.
  */
 export function retentionFields(policy: RetentionPolicy): RetentionFields {
   return policy.daily + policy.weekly + policy.monthly === 0 ? { keep: policy.last } : { keep: 1e6, retention: policy };

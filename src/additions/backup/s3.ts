@@ -22,7 +22,8 @@ export function s3Destination(
 ): Destination {
   const [, bucket, path = ""] = /^s3:\/\/([^/]+)\/?(.*?)\/*$/.exec(url) ?? [];
   if (bucket === undefined) throw new BackupError(`"${url}" is not a bucket: use s3://BUCKET or s3://BUCKET/PREFIX`);
-  // Reject dot segments. A URL resolves them, so objects would be written outside the prefix that is listed.
+  // Reject "." and ".." segments. URL parsing resolves them in object paths but not in a listing's prefix, so uploaded
+  // backups would be missing from listings.
   if (path.split("/").some((segment) => segment === "." || segment === ".."))
     throw new BackupError(`"${url}" has "." or ".." in its prefix: write the prefix without them`);
   const prefix = path === "" ? "" : `${path}/`;
@@ -87,7 +88,7 @@ async function upload(client: S3Client, key: string, content: AsyncIterable<Uint
       await client.send({ method: "PUT", key, body: first.value ?? new Uint8Array() });
     else await uploadParts(client, key, [[first.value, second.value], parts]);
   } finally {
-    // Close the source stream. This releases the cluster store's snapshot if the upload failed early.
+    // Close the source stream. If the upload failed early, the stream still holds a snapshot of the cluster's state.
     await parts.return(undefined);
   }
 }
@@ -111,8 +112,8 @@ async function uploadParts(
       }
     const body = `<CompleteMultipartUpload>${partElements.join("")}</CompleteMultipartUpload>`;
     await client.send({ method: "POST", key, query: { uploadId }, body }).catch((error: unknown) => {
-      // Ignore NoSuchUpload: if a response was lost, the retry finds the upload already completed. The caller verifies
-      // the object by reading it back.
+      // Ignore NoSuchUpload. It occurs if the first attempt completed the upload but its response was lost, so the
+      // request was retried. The caller verifies the object by reading it back.
       if (!(error instanceof S3Error && error.code === "NoSuchUpload")) throw error;
     });
   } catch (error) {
@@ -132,6 +133,7 @@ async function remove(client: S3Client, key: string): Promise<void> {
     for (const versionId of versions) await client.send({ method: "DELETE", key, query: { versionId } });
     if (versions.length > 0) return;
   } catch (error) {
+    // If the credentials may not delete versions, fall back to a plain DELETE. Do not fall back for a locked object.
     const isDenied = error instanceof S3Error && (error.status === 403 || error.status === 401);
     if (!isDenied || /\block|WORM|retention|legal hold/i.test(error.reason)) throw error;
   }

@@ -1,4 +1,7 @@
-/** Signed requests to one bucket. The HTTP client applies timeouts and retries. The signer is loaded on first use. */
+/**
+ * Sends signed requests to one bucket of an S3-compatible store. The HTTP client applies timeouts and retries. The
+ * signing library is loaded on first use.
+ */
 import { createHash } from "node:crypto";
 import { bodyChunks, type HttpClient } from "../../env/http.ts";
 import { describeError } from "../../env/log.ts";
@@ -48,7 +51,10 @@ export class S3Error extends BackupError {
  * which a signature is valid.
  */
 const uploadTimeoutMs = 12 * 60_000;
-/** Transient errors that S3 reports with status 200 or 400, which the HTTP client does not retry. */
+/**
+ * S3 can report these transient errors with status 200 or 400. The HTTP client does not retry those statuses, so `send`
+ * retries them.
+ */
 const transientCodes = new Set(["RequestTimeout", "InternalError", "SlowDown", "BadDigest", "IncompleteBody"]);
 const transientAttempts = 3;
 /** Providers that require virtual-hosted style, or have deprecated path style. */
@@ -126,7 +132,8 @@ export class S3Client {
       service: "s3",
       method,
       url: `${this.#url}${path}${search.length === 0 ? "" : `?${search.join("&")}`}`,
-      // Buckets with Object Lock reject uploads without a checksum. Content-MD5 is the one that every store accepts.
+      // Buckets with Object Lock reject uploads without a checksum. Content-MD5 is the only checksum that every store
+      // accepts.
       headers: body === undefined ? {} : { "content-md5": createHash("md5").update(body).digest("base64") },
       region,
       accessKeyId,

@@ -25,7 +25,7 @@ export interface SaveOptions {
   readonly encryption: Encryption;
   readonly destination: Destination;
   readonly nowMs: number;
-  /** Set for scheduled backups. */
+  /** The cluster and schedule to record in the file name. Absent for a manual backup. */
   readonly owner?: Owner;
   /** Called after each chunk, to yield to other work. If it throws, the backup is abandoned. */
   readonly yieldToOthers?: () => Promise<void>;

@@ -1,6 +1,6 @@
 /**
- * The backup schedule: a Secret in kube-system that `wherry backup schedule` writes and the leader executes. The
- * results are recorded in a ConfigMap of the same name.
+ * The backup schedule. `wherry backup schedule` stores it in a Secret in kube-system, and the leader takes the backups.
+ * The results are recorded in a ConfigMap with the same name as the Secret.
  */
 import { z } from "zod";
 import type { Disk } from "../../env/disk.ts";
@@ -17,13 +17,16 @@ export const scheduleKey = "schedule.json";
 export const VolumeSettings = z.object({
   memoryLimitBytes: z.int().positive().optional(),
   /**
-   * Whether the bind mounts of Compose projects are backed up. A schedule from an earlier release lacks this field and
-   * does not back them up.
+   * Whether the bind mounts of Compose projects are backed up. Absent means false, as in schedules from earlier
+   * releases.
    */
   bindMounts: z.boolean().optional(),
-  /** The maximum duration of a pod's backup command, such as pg_dump. Pods cannot raise it. */
+  /**
+   * The maximum duration of a pod's backup command, such as pg_dump. A pod cannot override this limit with a higher
+   * one.
+   */
   commandLimitMs: z.int().positive().optional(),
-  /** The maximum size of a backup command's output. Pods cannot raise it. */
+  /** The maximum size of a backup command's output. A pod cannot override this limit with a higher one. */
   dumpLimitBytes: z.int().positive().optional(),
 });
 export type VolumeSettings = z.infer<typeof VolumeSettings>;
@@ -32,7 +35,7 @@ export const BackupSchedule = z.object({
   version: z.literal(1),
   /** When the schedule was last set, in RFC 3339 format. Setting the schedule triggers an immediate backup. */
   set: z.string(),
-  /** The schedule's ID, which stays the same when the schedule is changed. If absent, `set` serves as the ID. */
+  /** The schedule's ID, which stays the same when the schedule is changed. If absent, the `set` timestamp is the ID. */
   id: z.string().optional(),
   /** A cron expression, as in a CronJob. */
   schedule: z.string(),
@@ -49,19 +52,19 @@ export const BackupSchedule = z.object({
    * release. In both cases, only Kubernetes objects are backed up.
    */
   volumes: z.union([z.literal(false), VolumeSettings]).optional(),
-  /** The volume settings from before --no-volumes. They apply again after --volumes. */
+  /** The volume settings that --no-volumes turned off. They are kept so that --volumes can restore them. */
   pausedVolumes: VolumeSettings.optional(),
   /**
    * Backups that the user has marked as deletable with `--release`. They may be pruned even if they hold the last good
    * copy of a volume or other data.
    */
   released: z.array(z.string()).optional(),
-  /** Backups in `to` that the schedule did not write but may prune (`wherry backup adopt`). */
+  /** Other backups in the destination that the user has allowed this schedule to prune (`wherry backup adopt`). */
   adopted: z
     .object({
-      /** The store's cluster ID at the time of the adoption. */
+      /** The store's cluster ID at the time of the adoption. A restore changes that ID, which cancels the adoption. */
       incarnation: z.string(),
-      /** All of this cluster's scheduled backups that were taken at or before this time (RFC 3339) are adopted. */
+      /** A cutoff time (RFC 3339). This cluster's scheduled backups are adopted up to and including that time. */
       until: z.string().optional(),
       /** Further adopted backups, by file name. */
       files: z.array(z.string()),
@@ -90,8 +93,11 @@ export const isSameDestination = (a: string, b: string): boolean => a.replace(/\
 
 /** The results of the scheduled backups, as stored in the ConfigMap's data. */
 export const BackupState = z.object({
-  /** When the schedule that this state belongs to was set (`BackupSchedule.set`). */
+  /**
+   * A copy of the timestamp `BackupSchedule.set`. It identifies the version of the schedule that these results are for.
+   */
   set: z.string(),
+  // The destination: a directory or an s3:// URL.
   to: z.string(),
   /** When the next backup is due. It may be in the past. */
   due: z.string(),
@@ -107,7 +113,7 @@ export const BackupState = z.object({
   tried: z.string().optional(),
   /** Why old backups could not be deleted after the last backup. */
   pruneProblem: z.string().optional(),
-  /** The number of old backups that the schedule may not prune, because another schedule wrote them. */
+  /** The number of old backups that the schedule must not prune, because another schedule wrote them. */
   unadopted: z.string().optional(),
   /** A heartbeat timestamp, updated every ten minutes while a long backup is in progress. */
   active: z.string().optional(),
@@ -117,11 +123,14 @@ export const BackupState = z.object({
   bindMounts: z.enum(["on", "off"]).optional(),
   /** The backups that are kept beyond the retention policy: a `KeptBackup[]` as JSON. */
   kept: z.string().optional(),
-  /** Describes the first volume, database dump or image that the last backup did not save, or saved inconsistently. */
+  /**
+   * Describes the first problem that the last backup had with a volume, database dump or image. The item was either not
+   * saved or saved inconsistently.
+   */
   volumeProblem: z.string().optional(),
   /** The time of the last successful integrity check of the volume data. */
   checked: z.string().optional(),
-  /** The part of the data that the last successful check read. Each check reads only one part. */
+  /** Integrity checks cycle through the volume data, one numbered part at a time. This is the last part that passed. */
   checkedPart: z.string().optional(),
   /** The error of the latest check of the volume data, if it failed. */
   checkProblem: z.string().optional(),
@@ -144,8 +153,7 @@ export function keptBackupsOf(state: BackupState | undefined): KeptBackup[] {
 }
 
 /**
- * Returns the settings that are copied from the schedule into the ConfigMap, so that users who may not read the
- * schedule's Secret can see them.
+ * Returns the settings to copy into the ConfigMap, where users can read them without access to the schedule's Secret.
  */
 export function publicSettingsOf({ set, to, volumes }: BackupSchedule) {
   const onOrOff = (isOn: boolean) => (isOn ? ("on" as const) : ("off" as const));

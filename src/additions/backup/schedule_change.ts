@@ -3,17 +3,21 @@ import { BackupError } from "./backup_error.ts";
 import { policyOf, type RetentionPolicy, retentionFields } from "./retention.ts";
 import type { BackupSchedule, VolumeSettings } from "./schedule.ts";
 
+/**
+ * The settings that a user chooses. The omitted fields are bookkeeping, such as the time when the schedule was `set`.
+ */
 export type ScheduleSettings = Omit<BackupSchedule, "version" | "id" | "set" | "adopted" | "released">;
 
 type Optional<T> = { readonly [Key in keyof T]?: T[Key] | undefined };
 type BucketAccess = NonNullable<BackupSchedule["s3"]>;
 
 /**
- * The settings to change. Absent settings keep their current values. `seal` is the passphrase or the public keys to
- * encrypt backups with.
+ * The settings to change. Absent settings keep their current values. `schedule` is the cron expression, `to` is the
+ * destination, and `seal` is the encryption passphrase or public keys.
  */
 export interface ScheduleChange extends Optional<Pick<BackupSchedule, "schedule" | "to" | "seal">> {
   readonly retention?: Optional<RetentionPolicy> | undefined;
+  /** Whether to back up volume data. */
   readonly volumes?: boolean | undefined;
   readonly volumeSettings?: Optional<VolumeSettings> | undefined;
   readonly s3?: (Optional<BucketAccess> & Pick<BucketAccess, "endpoint" | "accessKeyId">) | undefined;
@@ -56,20 +60,25 @@ export function applyChange(
   };
 }
 
+/**
+ * Returns the volume settings after the change. While volume backups are off, their settings are kept in
+ * `pausedVolumes`.
+ */
 function changedVolumeSettings(
   current: BackupSchedule | undefined,
   { volumes, volumeSettings }: ScheduleChange,
   remembered: RememberedSettings,
 ): Pick<BackupSchedule, "volumes" | "pausedVolumes"> {
-  // Bind mounts can be as large as a media library. A new schedule saves them by default, but a schedule set by an
-  // earlier release saves them only on request.
+  // A new schedule backs up bind mounts by default. A schedule from an earlier release does so only if the user opts
+  // in, because bind mounts can be very large (a media library, for example).
   const settings =
     current === undefined
       ? overlay<VolumeSettings>({ bindMounts: true }, remembered.volumes)
       : current.volumes || current.pausedVolumes;
   if (volumes ?? (current === undefined || Boolean(current.volumes)))
     return { volumes: overlay(settings ?? {}, volumeSettings) };
-  // Accept `bindMounts: false`, because it agrees with saving no volumes.
+  // Volume backups are off, so reject volume settings. Only `bindMounts: false` is allowed, because it does not
+  // conflict.
   const { bindMounts, ...limits } = volumeSettings ?? {};
   if (bindMounts === true || Object.values(limits).some((value) => value !== undefined))
     throw new BackupError("bind mounts and limits have no effect on a schedule that saves no volumes: add --volumes");

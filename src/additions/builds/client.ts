@@ -1,4 +1,4 @@
-/** Builds an image through the API. The CLI and everything that deploys use this function. */
+/** The client side of an image build, which runs through the API. It is used by the CLI and by all deploy code. */
 import { gzipSync } from "node:zlib";
 import type { z } from "zod";
 import { query, type RestClient } from "../../client/rest/api_connection.ts";
@@ -22,7 +22,7 @@ import {
 export interface BuildRequest {
   readonly namespace: string;
   readonly spec: z.input<typeof BuildSpec>;
-  /** Returns the context's archive, as `packContext` creates it. Called when the build leaves the queue. */
+  /** Returns the build context as a tar archive (see `packContext`). Called when the build leaves the queue. */
   archive(): AsyncIterable<Uint8Array>;
   onEvent?(event: Exclude<BuildEvent, { type: "done" }>): void | Promise<void>;
   /** Cancels the build. */

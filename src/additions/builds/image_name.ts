@@ -4,8 +4,8 @@ import { builtImagePrefix } from "../wherry_api/deploy/built_images.ts";
 export { builtImagePrefix };
 
 /**
- * The number of hex digits in a tag. A tag must be too long to guess, because any pod that knows an image's name can
- * run that image from its node.
+ * The number of hex digits in a tag. Tags must be unguessable, because any pod can run an image that is on its node if
+ * it knows the image's name.
  */
 const tagLength = 32;
 
@@ -16,6 +16,6 @@ export const builtImageName = (namespace: string, name: string, digest: string):
 export const builtImagesIn = (text: string): string[] =>
   text.match(/wherry\.invalid\/[a-z0-9-]{1,63}\/[a-z0-9._-]{1,128}:[0-9a-f]{32}/g) ?? [];
 
-/** Returns true if `image` is a valid name for a build with this namespace and name. */
+/** Whether `image` has the form `wherry.invalid/NAMESPACE/NAME:DIGEST`, with the given namespace and name. */
 export const isBuildOf = (image: string, namespace: string, name: string): boolean =>
   builtImagesIn(image)[0] === image && image === builtImageName(namespace, name, image);

@@ -5,16 +5,19 @@ import { BuildSpec, ContextPiece, Outcome } from "./protocol.ts";
 const Empty = z.object({});
 
 export const BuildStatus = z.object({
-  /** Why the node cannot build, with the next step. */
+  /** Why the node cannot build, and how to fix that. */
   problem: z.string().optional(),
   /** The number of running and queued builds. */
   builds: z.int(),
-  /** The memory limit that a build would get now, if the node had no configured limit. 0 if its disk is full. */
+  /**
+   * The memory that is available for a build, ignoring the configured limit. A node with a full disk reports 0, so that
+   * other nodes are preferred.
+   */
   freeMemoryBytes: z.number(),
 });
 export type BuildStatus = z.infer<typeof BuildStatus>;
 
-/** Cancels the node's builds that have `key`, and reports whether the node can take a new build. */
+/** Cancels the namespace's earlier builds with the same `key`, and reports whether the node can accept a new build. */
 export const prepareBuild = {
   name: "build-prepare",
   allowed: "servers",
@@ -55,10 +58,14 @@ export const BuildJob = z.object({
 export type BuildJob = z.infer<typeof BuildJob>;
 
 const Progress = z.discriminatedUnion("type", [
+  // `ahead` is the number of builds before this one in the node's queue.
   z.object({ type: z.literal("queued"), ahead: z.int() }),
+  // The node is ready to receive the build context.
   z.object({ type: z.literal("upload") }),
   z.object({ type: z.literal("log"), text: z.string() }),
-  /** The node starts to load the image, and may have it even if the build fails from now on. */
+  /**
+   * The node has started to load the image into Docker. The image may stay on the node even if the build fails later.
+   */
   z.object({ type: z.literal("storing"), image: z.string() }),
 ]);
 export type Progress = z.infer<typeof Progress>;
@@ -72,7 +79,10 @@ export const runBuild = {
   progress: Progress,
 } as const;
 
-/** Fails with 410 unless the node is running a build with this ID, user and namespace. */
+/**
+ * Uploads one piece of the build context. Fails with 410 unless the node is running a build with this ID, user and
+ * namespace.
+ */
 export const writeContext = {
   name: "build-context",
   allowed: "servers",
@@ -94,7 +104,10 @@ export const downloadBuiltImage = {
   request: z.object({ image: z.string() }),
 } as const;
 
-/** Removes built images. The result lists the images that the node keeps, such as those with one of `keptIds`. */
+/**
+ * Removes built images, except those whose ID is in `keptIds`. `inUse` lists the images that the node kept, for any
+ * reason.
+ */
 export const removeImages = {
   name: "build-remove-images",
   allowed: "servers",

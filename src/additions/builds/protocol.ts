@@ -7,16 +7,16 @@ export const buildsPath = "/wherry/v1/builds";
 export const maxContextBytes = 1_000_000_000;
 export const maxContextEntries = 200_000;
 /**
- * The size of one uploaded piece before compression. It must be small enough to upload over a slow link within the
- * API's 60-second deadline.
+ * The context is uploaded in pieces, and this is the size of one piece before compression. It must be small enough to
+ * upload over a slow link within the API's 60-second deadline.
  */
 export const pieceBytes = 512 * 1024;
 /** The maximum size of a request to a build route. */
 export const maxRequestBytes = 1_000_000;
 
 /**
- * The maximum total number of lines in all secrets. It is limited because the node searches the log for each line to
- * mask it.
+ * The maximum total number of lines in all secrets. The limit bounds the cost of masking, because the node searches the
+ * build log for every line of every secret.
  */
 const maxSecretLines = 5000;
 
@@ -37,7 +37,7 @@ export const BuildSpec = z.strictObject({
     .string()
     .max(128)
     .regex(/^[a-z0-9]+([._-][a-z0-9]+)*$/, "must be lower-case letters and digits, separated by '-', '_' or '.'"),
-  /** A build cancels the unfinished builds that have the same key in its namespace. */
+  /** A concurrency key. A new build cancels any unfinished build with the same key in the same namespace. */
   key: z.string().min(1).max(256).optional(),
   /** The text of the Dockerfile. */
   dockerfile: z.string().max(256 * 1024),
@@ -105,7 +105,10 @@ export type FailureReason =
   | "NodeLost"
   | "BuilderFailed";
 
-/** `reason` is a `FailureReason`, or a reason that a later release has added. `line` is a line of the Dockerfile. */
+/**
+ * Why a build failed. `reason` is normally a `FailureReason`, but a newer Wherry version may send other values. `line`
+ * is a line number in the Dockerfile.
+ */
 export const Failure = z.object({ reason: z.string(), message: z.string(), line: z.int().optional() });
 export type Failure = z.infer<typeof Failure>;
 
@@ -114,11 +117,14 @@ export type Outcome = z.infer<typeof Outcome>;
 
 /** One line of the response. Clients ignore empty lines and unknown types. */
 export const BuildEvent = z.discriminatedUnion("type", [
-  /** `ahead` is the number of builds that run on the node before this one. */
+  /** The build was assigned to `node`. `ahead` is the number of builds before it in that node's queue. */
   z.object({ type: z.literal("placed"), node: z.string(), ahead: z.int() }),
   /** The client must now upload the context. */
   z.object({ type: z.literal("upload"), node: z.string(), id: z.string() }),
-  /** Complete lines, without control characters. The text comes from the user's code. */
+  /**
+   * Build output, as complete lines without control characters. The text is untrusted, because the user's code produces
+   * it.
+   */
   z.object({ type: z.literal("log"), text: z.string() }),
   z.object({ type: z.literal("warning"), message: z.string() }),
   z.object({ type: z.literal("done"), outcome: Outcome }),

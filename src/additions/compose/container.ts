@@ -44,7 +44,7 @@ export async function containerOf(
   return {
     name: context.names.get(service),
     image: builtImage?.image ?? imageOf(context, service, spec),
-    // A built image never changes, and a node that lacks it must fetch it from a server.
+    // Built images always use IfNotPresent. They never change, but a node may have to fetch them from a server.
     imagePullPolicy: builtImage === undefined ? pullPolicy(context, service, spec) : "IfNotPresent",
     ...command,
     ...fieldIfSet("workingDir", spec.working_dir),
@@ -117,7 +117,10 @@ function containerPorts({ ports = [] }: ServiceSpec, hostPorts: readonly PortSpe
   ];
 }
 
-/** Gives `containerPort` the name `imagePortName`, so that a Service can target the port by name. */
+/**
+ * Names the given port with the constant `imagePortName`, so that a Service can target it by name. Adds the port if it
+ * is not listed.
+ */
 function withNamedPort(ports: Fields[], containerPort: number | undefined): Fields[] {
   if (containerPort === undefined) return ports;
   const existingPort = ports.find((port) => port.containerPort === containerPort && port.protocol === "TCP");
@@ -127,7 +130,7 @@ function withNamedPort(ports: Fields[], containerPort: number | undefined): Fiel
   ];
 }
 
-/** The service's image. An image that is built gets the name that Compose would give it. */
+/** Returns the service's image name. A service with only `build` gets Compose's default name, PROJECT-SERVICE. */
 export function imageOf({ project }: Pick<Context, "project">, service: string, { image, build }: ServiceSpec): string {
   if (image !== undefined) return image;
   if (build === undefined) throw new ComposeError(`services.${service} has neither image nor build`);

@@ -58,7 +58,7 @@ export interface Context {
   readonly project: Project;
   readonly directories: LocalDirectories;
   readonly specs: ReadonlyMap<string, ServiceSpec>;
-  /** The images that replace the services' own `image`, by service. */
+  /** The images that the cluster has built, by service. A built image overrides the service's `image` setting. */
   readonly builtImages: ReadonlyMap<string, ServiceImage>;
   readonly domain: Domain | undefined;
   /** The Kubernetes object name of each service. */
@@ -74,9 +74,14 @@ export interface Context {
   readonly origins: Map<string, string>;
   /** Adds a note for the user about a difference from Docker Compose. */
   readonly note: (text: string) => void;
-  /** Adds a note about a difference from Compose that nearly every project has. */
+  /**
+   * Like `note`, but for a difference that affects nearly every project. Such notes are shown only at the first deploy.
+   */
   readonly generalNote: (text: string) => void;
-  /** Reports a difference from Compose that would lose data or remove a protection. The project is then not applied. */
+  /**
+   * Reports an unsupported setting that cannot be ignored without losing data or weakening security. The project is
+   * then not applied.
+   */
   readonly reject: (text: string) => void;
 }
 

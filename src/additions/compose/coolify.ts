@@ -15,7 +15,10 @@ export interface ValueGenerator {
   readonly length: number;
 }
 
-/** Coolify's BASE64 is alphanumeric, despite its name. */
+/**
+ * The encoding for each generator name, such as the PASSWORD in SERVICE_PASSWORD_DB. Coolify's BASE64 is alphanumeric,
+ * despite its name.
+ */
 const encodings: Readonly<Record<string, ValueGenerator["encoding"]>> = {
   PASSWORD: "alphanumeric",
   PASSWORDWITHSYMBOLS: "symbols",
@@ -49,13 +52,16 @@ export function isCoolifyTemplate(text: string): boolean {
   );
 }
 
-/** The route that an entry of a service's `environment` declares. `value` is null if the entry is only a name. */
+/**
+ * Returns the port and path if an `environment` entry declares a route, as SERVICE_URL_APP_3000=/api does. `value` is
+ * null if the entry is only a name.
+ */
 export function declaredDomain(service: string, variable: string, value: string | null, isCoolify: boolean) {
   const [, variableKind, id = "", port] = domainVariable.exec(variable) ?? [];
   if (variableKind === undefined || (value !== null && !value.startsWith("/"))) return undefined;
   const normalizeName = (text: string) => text.toUpperCase().replaceAll(/[^A-Z0-9]/g, "");
-  // Projects that were not written for Coolify may pass through a variable such as SERVICE_URL_PAYMENTS. Such a
-  // variable must not publish the service.
+  // Outside Coolify, a variable such as SERVICE_URL_PAYMENTS may be an ordinary setting, which must not expose the
+  // service. Such a variable declares a route only if it includes a port or is named after this service.
   const declaresRoute =
     isCoolify || variableKind === "FQDN" || port !== undefined || normalizeName(id) === normalizeName(service);
   return declaresRoute ? { port: port === undefined ? undefined : Number(port), path: value ?? "" } : undefined;
@@ -118,7 +124,10 @@ interface Template {
   readonly isCoolify?: boolean;
 }
 
-/** Declares the named volumes that a template only mounts, and removes the keys that only Coolify's dashboard reads. */
+/**
+ * Converts a Coolify template to standard Compose. Declares the named volumes that are mounted but not declared, and
+ * removes Coolify's `exclude_from_hc` key. Other projects are returned unchanged.
+ */
 export function withCoolifyExtensions<T extends Template>(project: T): T {
   const entries = Object.entries(project.services);
   const declaresDomain = entries.some(([service, { environment }]) =>

@@ -1,4 +1,4 @@
-/** Describes a directory that has only a Dockerfile as a Compose project with one service. */
+/** Creates a single-service Compose project for a directory that has a Dockerfile but no Compose file. */
 import { posix } from "node:path";
 import { ComposeError } from "./compose_error.ts";
 import type { BuiltImages } from "./context.ts";
@@ -18,8 +18,8 @@ export interface DockerfileApp extends DomainOptions {
 }
 
 /**
- * Builds the project. It declares no volumes, because nodes already persist the data under each VOLUME of a Compose
- * service's image.
+ * Returns the app as a Compose project. It declares no volumes, because nodes already persist the data under each
+ * VOLUME of a Compose service's image.
  */
 export function dockerfileProject(app: DockerfileApp): Project {
   const name = normalisedProjectName(app.name);
@@ -32,7 +32,8 @@ export function dockerfileProject(app: DockerfileApp): Project {
     build: { context: directory, dockerfile },
     restart: "unless-stopped",
     expose: port === undefined ? [] : [port],
-    // A variable without a value is passed through from the project's variables, and is stored in a Secret.
+    // List each variable with a null value. Its value then comes from the project's `environment`, and is stored in a
+    // Secret.
     environment: Object.fromEntries(Object.keys(variables).map((variable) => [variable, null])),
   };
   const notes = [

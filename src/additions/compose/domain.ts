@@ -1,4 +1,7 @@
-/** Chooses the service and the port for a domain that the user gives outside the Compose file, as with `--host`. */
+/**
+ * Chooses the service and port that receive a domain's traffic. This applies to domains that are set outside the
+ * Compose file, for example with `--host`.
+ */
 import type { TlsMode } from "../wherry_api/networking/tls_annotation.ts";
 import { ComposeError } from "./compose_error.ts";
 import type { Context, Domain } from "./context.ts";
@@ -50,7 +53,7 @@ function declaredTcpPorts({ ports = [], expose = [] }: ServiceSpec): number[] {
 }
 
 /**
- * Returns the service that serves HTTP, for a domain that names no service. Throws if there are several candidates,
+ * Guesses which service serves HTTP. Used if `--host` does not name a service. Throws if there are several candidates,
  * because a wrong guess could publish an admin tool or bypass the project's own proxy.
  */
 function webService(specs: DomainContext["specs"], host: string): string {

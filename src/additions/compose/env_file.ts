@@ -25,8 +25,8 @@ const restOfLine = /[^\n]*/y;
 
 /**
  * Parses an env file. Quoted values may span lines. Variables are substituted everywhere except in single quotes.
- * `outer` holds the variables from outside the file, such as the shell's. They take precedence in substitutions, and
- * supply the value of a name that is listed without one.
+ * `externalValues` holds the variables from outside the file, such as the shell's. They take precedence in
+ * substitutions. They also supply the value for a line that has only a name.
  */
 export function parseEnvFile(
   rawText: string,

@@ -1,5 +1,5 @@
 /** A service's environment. Values from `.env`, `env_file` and the shell go into a Secret, not into the workload. */
-// This module uses the default import of node:crypto, because the simulator can replace scrypt only on that export.
+// This module uses the default import of node:crypto, so that the test simulator can stub `crypto.scrypt`.
 import crypto from "node:crypto";
 import { ComposeError } from "./compose_error.ts";
 import { type Context, environmentLabel, hiddenArgumentPrefix } from "./context.ts";
@@ -21,8 +21,8 @@ export const hasCredential = ({ project }: Context, text: string) =>
   project.credentials?.some((value) => text.includes(value)) === true;
 
 /**
- * A digest that is safe to show to users who cannot read its input. It is slow to compute, so that it is of little use
- * for guessing a password.
+ * Returns a digest of secret data that is safe to show publicly. The digest is slow to compute, which makes it hard to
+ * brute-force a password from it.
  */
 export function slowDigest(input: string | Uint8Array, salt: string): Promise<string> {
   return new Promise((resolve, reject) => {
@@ -86,13 +86,15 @@ export class Environment {
       environment.fromEnvFiles = Object.keys(envFileValues).filter(
         (name) => envFileValues[name] !== "" && !Object.hasOwn(spec.environment ?? {}, name),
       );
-    // A name that has no value in `environment` or in the shell is unset, even if an env_file has it.
+    // `environment` overrides the env files. If it lists a bare name that the shell and .env do not set, the variable
+    // stays unset.
     for (const [name, value] of Object.entries({ ...envFileValues, ...Object.fromEntries(inlineEntries) })) {
       if (value === undefined) continue;
       const isInComposeFile = typeof spec.environment?.[name] === "string";
       const isSubstituted = project.substituted?.has(value) || project.substituted?.has(`${name}=${value}`);
       environment.#values.set(name, { value, isSecret: !isInComposeFile || isSubstituted === true });
     }
+    // Templates for the Coolify platform expect generated values for variables such as SERVICE_PASSWORD_DB.
     for (const [name, use] of uses)
       if (use === "blank" && generatorOf(name)?.type === "secret")
         context.reject(
@@ -101,7 +103,10 @@ export class Environment {
     return environment;
   }
 
-  /** Whether each variable that the service uses has a value. See `ServiceInfo.variables`. */
+  /**
+   * Maps each variable that the service uses to whether it has a value. A default counts as a value, except for
+   * credentials.
+   */
   get variables(): Record<string, boolean> {
     return Object.fromEntries(
       [...this.#uses]

@@ -27,7 +27,8 @@ interface FileTarget {
   readonly volumeName: string;
   readonly isSecret: boolean;
   /**
-   * If true, the files keep their modes. By default they are made world-readable, because the copies are owned by root.
+   * If true, the files keep their modes. By default they are made world-readable, because the mounted copies are owned
+   * by root and the container may run as another user.
    */
   readonly keepsMode?: boolean;
 }

@@ -27,9 +27,12 @@ export interface Variables {
   readonly unset: (name: string) => void;
   /** Called for each reference that is evaluated. */
   readonly used?: ((name: string, use: Resolution) => void) | undefined;
-  /** Called with each string of a file that contains the value of a variable, and with the names of those variables. */
+  /** Called after variables have been substituted into a string, with the resulting text and the variables' names. */
   readonly substituted?: (text: string, names: readonly string[]) => void;
-  /** Called if YAML parsing changes the spelling of an unquoted number that reaches the container as text. */
+  /**
+   * Called if YAML changes how an unquoted number is written, such as 1.10 to 1.1. Applies only to settings that the
+   * container receives as text.
+   */
   readonly rewritten?: (where: string, number: YamlNumber) => void;
 }
 

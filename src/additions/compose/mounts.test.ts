@@ -104,6 +104,7 @@ test("an unchanged service with a bind-option volume keeps its running pod templ
     return withRunningTemplate(workload, JSON.parse(applied), mounts);
   };
   const file = bindOptionsFile("/srv/shop/disk");
+  // Simulate a workload from an older Wherry version, which used DirectoryOrCreate and no node selector.
   const earlierWorkload = JSON.stringify((await convert(file)).workload).replace('"Directory"', '"DirectoryOrCreate"');
   expect(await workloadAfterRedeploy(file, server, earlierWorkload)).toEqual(JSON.parse(earlierWorkload));
   expect(

@@ -9,7 +9,10 @@ import * as z from "zod/mini";
  * runs.
  */
 export const DataIdentity = z.union([
-  /** A named volume. `name` is Docker's name for it: PROJECT_KEY, unless the volume has a `name` or is external. */
+  /**
+   * A named volume. `name` is its Docker name. By default, that is the project name plus the volume's key, such as
+   * "shop_data". External volumes and volumes with an explicit name have no prefix.
+   */
   z.object({ type: z.literal("volume"), name: z.string() }),
   /**
    * A bind mount. `source` is relative, such as "./data", if the Compose file gives a relative path. Otherwise it is
@@ -40,7 +43,10 @@ export const Mount = z.object({
   path: z.string(),
   subPath: z.optional(z.string()),
   isWritable: z.boolean(),
-  /** Undefined only if the mount was reconstructed from running objects that do not show where the data came from. */
+  /**
+   * Identifies the mounted data. Undefined only for a mount that was reconstructed from live Kubernetes objects, if
+   * they do not reveal its source.
+   */
   identity: z.optional(DataIdentity),
   backing: Backing,
   /** True if the source directory or file is too large to copy, so its content is missing in the cluster. */
@@ -57,7 +63,7 @@ export interface ServiceInfo {
   /** All mounts except tmpfs mounts, devices and system paths such as /etc/localtime. */
   readonly mounts: readonly Mount[];
   /**
-   * Maps each variable that the service interpolates or passes through to whether it has a non-empty value. A default
+   * For each variable that the service interpolates or passes through: true if it has a non-empty value. A default
    * counts as a value, unless the variable is a credential.
    */
   readonly variables: Readonly<Record<string, boolean>>;

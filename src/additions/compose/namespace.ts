@@ -52,7 +52,7 @@ interface Metadata {
   readonly annotations?: Readonly<Record<string, string>> | undefined;
 }
 
-/** The project for which a namespace was created. Undefined if it was created in another way. */
+/** Returns the project for which the namespace was created, or undefined if it was not created for a project. */
 export function namespaceProject({ labels, annotations }: Metadata): string | undefined {
   return labels?.[projectLabel] === undefined
     ? undefined

@@ -33,7 +33,8 @@ function labelName(name: string): string {
 }
 
 /**
- * Options of Docker's bridge driver that can restrict access. Each function returns whether the given value does so.
+ * Options of Docker's bridge driver that can restrict access. Each function returns true if the option's value is
+ * restrictive.
  */
 const restrictiveOptions: Readonly<Record<string, (value: string) => boolean>> = {
   "com.docker.network.bridge.enable_icc": (value) => value === "false",
@@ -65,12 +66,15 @@ function networksOf({ project, reject }: Context, service: string, spec: Service
   });
 }
 
-/** Whether the service has no route to the host and the internet. Docker publishes no ports for it. */
+/** Whether the service is cut off from both the host and the internet. Docker publishes no ports for such a service. */
 export function isIsolated(context: Context, service: string, spec: ServiceSpec): boolean {
   return spec.network_mode !== "host" && networksOf(context, service, spec).every(({ isInternal }) => isInternal);
 }
 
-/** The service's networks, for the cluster's DNS server, which resolves short names within these networks. */
+/**
+ * Returns the names of the service's networks. The cluster's DNS server uses them to resolve short hostnames within
+ * those networks.
+ */
 export function networkNames(context: Context, service: string, spec: ServiceSpec): string[] {
   return networksOf(context, service, spec).map(({ name, isShared }) => (isShared ? `shared:${name}` : name));
 }
@@ -92,8 +96,8 @@ function peersIn({ name, isShared }: Network) {
 }
 
 /**
- * The service's NetworkPolicy. `selector` selects its pods, and any client may reach the container ports in
- * `published`.
+ * Returns the service's NetworkPolicy. `selector` selects the service's pods. `publishedPorts` are the container ports
+ * that any client may reach.
  */
 export function policyOf(
   context: Context,

@@ -12,7 +12,10 @@ interface ConvertOptions {
   readonly mode?: number;
 }
 
-/** Converts a Compose file in /app. `files` maps absolute paths to their content, and implies their directories. */
+/**
+ * Converts a Compose file in /app. `files` maps absolute paths to file contents. A directory exists if it contains one
+ * of these files.
+ */
 async function convertFile(text: string, { files = {}, node, mode = 0o644 }: ConvertOptions = {}) {
   const reader = { readText: async (path: string) => files[path] };
   const project = await readProject([{ path: "/app/compose.yaml", text }], {

@@ -25,7 +25,10 @@ import { type Workload, workloadOf } from "./workload.ts";
 /** The result of converting a Compose project to Kubernetes objects. */
 export interface Composed {
   readonly project: string;
-  /** The project's dedicated namespace, if it uses one. The objects themselves do not specify a namespace. */
+  /**
+   * The namespace to use if the project is deployed to a dedicated namespace. The objects themselves do not specify a
+   * namespace.
+   */
   readonly ownNamespace: string;
   /** The objects, in the order in which to apply them: a service's dependencies come first. */
   readonly objects: readonly ComposedObject[];
@@ -34,24 +37,29 @@ export interface Composed {
   readonly declared: readonly string[];
   /** Notes on how the converted project behaves differently than it would under Docker Compose. */
   readonly notes: readonly string[];
-  /** Differences that nearly every project has. They are shown only at the first deploy. */
+  /**
+   * Notes on differences from Docker Compose that affect nearly every project. They are shown only at the first deploy.
+   */
   readonly generalNotes: readonly string[];
   /** Images that must be built before the objects are applied. */
   readonly builds: readonly ServiceBuild[];
-  /** Set if the options have a `host`. */
+  /** The project's domain. Set only if `ConversionOptions.host` was given. */
   readonly domain?: Domain | undefined;
 }
 
 export interface ConversionOptions extends DomainOptions {
+  /**
+   * If true, accepts unsupported settings that would lose data or weaken security. For callers that do not apply the
+   * objects.
+   */
   readonly isLenient?: boolean | undefined;
   /** The images that the cluster has built. Any other service with `build` uses the tag that Compose would give it. */
   readonly images?: BuiltImages | undefined;
 }
 
 /**
- * Converts a project to Kubernetes objects. Throws ComposeError if the project is invalid, or if the result would lose
- * data or lack a protection that the file specifies. `isLenient` skips the second check, for callers that do not apply
- * the objects.
+ * Converts a project to Kubernetes objects. Throws ComposeError if the project is invalid. Unless `isLenient` is set,
+ * also throws if an unsupported setting would lose data or weaken security.
  */
 export async function composedObjects(
   originalProject: Project,
@@ -138,8 +146,8 @@ function mergeSimilarNotes(notes: readonly string[]): string[] {
 }
 
 /**
- * Returns the text of a ConfigMap, or "" for other kinds. The text matters because a copied file, such as a proxy's
- * configuration, can refer to services.
+ * Returns the text of a ConfigMap, or "" for other kinds. The text is searched for references to service ports, such as
+ * "app:9000" in a proxy's configuration file.
  */
 function configMapText(object: ComposedObject): string {
   return isRecord(object.data) && object.kind === "ConfigMap" ? Object.values(object.data).join("\n") : "";
@@ -156,7 +164,8 @@ function inDependencyOrder(specs: ReadonlyMap<string, ServiceSpec>): [string, Se
     ordered.set(name, spec);
   };
   for (const name of specs.keys()) visit(name, []);
-  // If several services share a pod, sort the pod by whichever of them comes last.
+  // If several services share a pod, the pod takes the position of the last of those services, so that it follows all
+  // of their dependencies.
   const podServices = [...ordered.keys()].map((service) => ownerOf(specs, service));
   return [...ordered]
     .filter(([service]) => podServices.includes(service))

@@ -1,6 +1,6 @@
 /**
  * Groups Compose services into pods. A service with `network_mode: service:NAME` runs in the pod of the service NAME,
- * which is called the pod's owner here.
+ * which is called the pod's main service.
  */
 import { ComposeError } from "./compose_error.ts";
 import type { ServiceSpec } from "./service_spec.ts";
@@ -8,7 +8,7 @@ import type { ServiceSpec } from "./service_spec.ts";
 type Specs = ReadonlyMap<string, ServiceSpec>;
 
 /**
- * Returns the owner of the pod that `service` runs in. That is `service` itself unless it uses another service's
+ * Returns the main service of the pod that `service` runs in. That is `service` itself unless it uses another service's
  * network.
  */
 export function ownerOf(specs: Specs, service: string, visitedServices: readonly string[] = []): string {
@@ -21,7 +21,7 @@ export function ownerOf(specs: Specs, service: string, visitedServices: readonly
   return ownerOf(specs, networkService, [...visitedServices, service]);
 }
 
-/** The services in the pod of `owner`, starting with the owner. */
+/** Returns all services in the pod of `mainService`, with the main service first. */
 export function membersOf(specs: Specs, owner: string): [string, ServiceSpec][] {
   const members = [...specs].filter(([service]) => ownerOf(specs, service) === owner);
   return [...members.filter(([service]) => service === owner), ...members.filter(([service]) => service !== owner)];

@@ -41,6 +41,7 @@ export function podSettings(
     seconds(serviceSpec.stop_grace_period, `services.${member}.stop_grace_period`),
   );
   const extraHosts = Object.entries(spec.extra_hosts ?? {});
+  // The names that /etc/hosts resolves to the node.
   const nodeHosts = extraHosts.flatMap(([name, ip]) => (ip === "host-gateway" && /^[\w.-]+$/.test(name) ? [name] : []));
   const fixedHosts = extraHosts.flatMap(([name, ip]) => {
     if (nodeHosts.includes(name)) return [];
@@ -53,6 +54,7 @@ export function podSettings(
     .filter((one) => !invalidAliasEntries.includes(one))
     .map(([name, ip]) => ({ ip, hostnames: [name] }));
   const hasOwnDns = (spec.dns ?? []).length > 0;
+  // A custom DNS server cannot resolve the project's services, so list them in /etc/hosts.
   const serviceHosts = hasOwnDns
     ? [...context.specs].flatMap(([other, serviceSpec]) => serviceNamesOf(context, other, serviceSpec))
     : [];
@@ -85,8 +87,8 @@ export function podSettings(
 }
 
 /**
- * The names that /etc/hosts resolves to the pod itself. In Docker, the names of a single container resolve to its own
- * address, and servers such as Kafka bind to them.
+ * Returns the names that /etc/hosts resolves to the pod's own IP. In Docker, the names of a service with one replica
+ * resolve to its container's address. Servers such as Kafka rely on this, because they bind to their own name.
  */
 function ownHostsOf(context: Context, service: string, spec: ServiceSpec): string[] {
   const { deploy, scale, network_mode: mode } = spec;
@@ -96,7 +98,7 @@ function ownHostsOf(context: Context, service: string, spec: ServiceSpec): strin
   return [...new Set(names.filter(isDnsAlias))];
 }
 
-/** Reports Linux namespace settings that cannot be applied. `owner` is the spec of the pod's main service. */
+/** Reports Linux namespace settings that cannot be applied. `mainSpec` is the spec of the pod's main service. */
 function checkNamespaces({ note, reject }: Context, service: string, spec: ServiceSpec, owner: ServiceSpec): void {
   const where = `services.${service}`;
   const { network_mode: mode = "", userns_mode: userNamespaceMode = "" } = spec;

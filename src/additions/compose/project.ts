@@ -35,14 +35,14 @@ export interface ProjectOptions {
 export interface Project {
   readonly name: string;
   /**
-   * The `name` from the Compose file. Set only if COMPOSE_PROJECT_NAME in .env overrides it, because earlier Wherry
-   * releases ignored that override and deployed the project under this name.
+   * The name under which older Wherry versions deployed this project. They used the Compose file's `name` and ignored
+   * COMPOSE_PROJECT_NAME in .env. Set only if those two names differ.
    */
   readonly formerName?: string | undefined;
   /** The project directory (default: the directory of the first file). */
   readonly directory: string;
   readonly services: Readonly<Record<string, Tree>>;
-  /** The names of all services, in the order of the files. */
+  /** The names of all services, in the order in which the files declare them. */
   readonly order?: readonly string[];
   /** The services of inactive profiles. */
   readonly inactive?: Readonly<Record<string, Tree>>;
@@ -63,7 +63,8 @@ export interface Project {
   /** The absolute form of each path that is relative in the Compose files. */
   readonly relativePaths?: ReadonlySet<string>;
   /**
-   * True if the files use the variables of Coolify (a deployment platform), so its other Compose extensions apply too.
+   * True if the files use the special variables of Coolify (a deployment platform). This enables Coolify's other
+   * Compose extensions.
    */
   readonly isCoolify?: boolean;
   readonly notes: readonly string[];
@@ -121,7 +122,8 @@ export async function readProject(sources: readonly Source[], options: ProjectOp
   const sections = Object.fromEntries(
     sectionNames.map((sectionName) => [sectionName, section(combined, sectionName)]),
   ) as Pick<Project, (typeof sectionNames)[number]>;
-  // Earlier releases had no --env-file, and read COMPOSE_PROJECT_NAME only from the shell.
+  // Decide whether `formerName` can apply. Older Wherry versions read COMPOSE_PROJECT_NAME only from the shell, and had
+  // no --env-file flag.
   const isNamedByDotEnv = !shell.COMPOSE_PROJECT_NAME && !options.envFiles?.length;
   const services = activeServices(sections.services, profiles);
   return {
@@ -144,7 +146,10 @@ export async function readProject(sources: readonly Source[], options: ProjectOp
   };
 }
 
-/** The `name` of the last file that sets one. It is read first, because the files can use it as a variable. */
+/**
+ * Returns the top-level `name` from the last file that has one. The name is read before everything else, because the
+ * files can refer to it as $COMPOSE_PROJECT_NAME.
+ */
 async function nameIn(sources: readonly Source[], variables: Variables): Promise<string | undefined> {
   for (const { path, text } of sources.toReversed()) {
     const { value } = await parse(path, text);

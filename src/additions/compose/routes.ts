@@ -38,7 +38,8 @@ function traefikRoutes(labels: Labels, labelsOfAllServices: readonly Labels[]): 
   const routers = keys.flatMap((key) => /^traefik\.http\.routers\.([^.]+)\.rule$/.exec(key)?.[1] ?? []);
   const services = new Set(keys.flatMap((key) => /^traefik\.http\.services\.([^.]+)\./.exec(key)?.[1] ?? []));
   /**
-   * Whether a middleware can be ignored. The ingress proxy redirects to HTTPS by itself, and compression is optional.
+   * Only two kinds of middleware can be ignored: HTTPS redirects, which Wherry's ingress proxy performs anyway, and
+   * compression, which is optional.
    */
   const isHarmless = (middleware: string) => {
     const prefix = `traefik.http.middlewares.${middleware.replace(/@docker$/, "")}.`;
@@ -138,9 +139,9 @@ function routesInFile(context: Context, service: string, spec: ServiceSpec): Rou
 }
 
 /**
- * Returns the port of the user's domain (`--host`) if the Service should target that port by name (`imagePortName`). A
- * named port is resolved for each pod. So if a new version changes the port number, the old pods keep serving while the
- * new pods start, or fail to start.
+ * Returns the container port that serves the `--host` domain, or undefined if that port cannot be targeted by name. The
+ * port gets the name `imagePortName`. A name is preferred to a number, because Kubernetes resolves it separately for
+ * each pod. The old pods therefore keep serving during a rollout that changes the port number.
  */
 export function namedDomainPort(context: Context, service: string, spec: ServiceSpec): number | undefined {
   if (context.domain?.service !== service || spec.network_mode !== undefined) return undefined;
@@ -148,7 +149,10 @@ export function namedDomainPort(context: Context, service: string, spec: Service
   return routesInFile(context, service, spec).some(targetsPortByName) ? undefined : context.domain.port;
 }
 
-/** Whether the route's backend is the `imagePortService`. */
+/**
+ * Whether the route targets the container port by name. Such routes use a separate Service (see
+ * `namedPortServiceName`).
+ */
 export const targetsPortByName = ({ port, isPortNamed }: Pick<Route, "port" | "isPortNamed">): boolean =>
   port === undefined || isPortNamed === true;
 
@@ -207,8 +211,8 @@ export function routesOf(context: Context, service: string, spec: ServiceSpec): 
 }
 
 /**
- * Returns the name of the Service for routes that specify no port. It forwards port 80 to the port that the image
- * exposes, or to the `namedDomainPort`.
+ * Returns the name of the extra Service for routes that target a named port. That Service forwards port 80 to the
+ * `namedDomainPort` if there is one, and otherwise to the image's lowest exposed port.
  */
 export const imagePortService = (backend: string) => `${backend.slice(0, 52).replace(/-+$/, "")}-image-port`;
 

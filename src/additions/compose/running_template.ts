@@ -28,11 +28,10 @@ function withTemplate<T extends object>(workload: T, template: Template): T {
 
 /**
  * Adjusts a workload that mounts a volume with bind options:
- * - It stays on its node, even if it is applied from a laptop.
- * - If the running template differs only by being in the legacy form (DirectoryOrCreate, no node selector), that form
- * is kept, so that the pods do not restart.
- *
- * `applied` is the last applied workload, and `mounts` are the mounts of its services.
+ * - The workload keeps its node selector, even if this deploy runs on a host that is not a node, such as a laptop.
+ * - Older Wherry releases generated a legacy template, with DirectoryOrCreate and no node selector. If nothing else has
+ *   changed, the legacy template is kept, so that the pods do not restart.
+ * `applied` is the last applied version of the workload. `mounts` are the mounts of its Compose services.
  */
 export function withRunningTemplate<T extends object>(workload: T, applied: unknown, mounts: readonly Mount[]): T {
   const next = templateOf(workload);

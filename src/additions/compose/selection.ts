@@ -26,8 +26,8 @@ export function inactiveGuests({ inactive = {} }: Project): string[] {
 }
 
 /**
- * Enables each inactive guest whose container is listed in `running`, because Docker Compose would leave that container
- * running. If the guest stayed inactive, its pod would be replaced by a pod without the container.
+ * Enables the inactive guests that are already running. Docker Compose would leave their containers running, but here
+ * they would be dropped from the pod unless they are enabled.
  */
 export function withRunningGuests(project: Project, running: readonly string[]): Project {
   const guests = inactiveGuests(project).filter((name) => running.includes(objectName(name)));
@@ -41,7 +41,7 @@ export function withServices(project: Project, names: readonly string[]): Projec
   const all = { ...project.services, ...Object.fromEntries(entries.filter(([name]) => names.includes(name))) };
   return {
     ...project,
-    // Keep the order of the files, because it determines the order of a pod's containers.
+    // Keep the services in Compose file order, because that determines the order of a pod's containers.
     services: Object.fromEntries(
       Object.entries(all).toSorted(([a], [b]) => (project.order?.indexOf(a) ?? 0) - (project.order?.indexOf(b) ?? 0)),
     ),

@@ -29,7 +29,7 @@ export const VolumeSpec = z.object({
   read_only: boolean.optional(),
   volume: z.object({ subpath: z.string().optional(), nocopy: boolean.optional() }).optional(),
   bind: z.object({ propagation: z.string().optional(), create_host_path: boolean.optional() }).optional(),
-  /** Coolify's extension: the text of the file, if `source` does not exist. */
+  /** An extension from the Coolify platform: inline file content, which is mounted if `source` does not exist. */
   content: z.string().optional(),
   tmpfs: z.object({ size: text.optional(), mode: number.optional() }).optional(),
 });
@@ -83,7 +83,7 @@ const HealthCheck = z.object({
   interval: text.optional(),
   timeout: text.optional(),
   retries: number.optional(),
-  // Accepted but unused: failures are ignored until the check first passes, however long that takes.
+  // `start_period` is accepted but has no effect, because Wherry always ignores failures until the check first passes.
   start_period: text.optional(),
   start_interval: text.optional(),
   disable: boolean.optional(),
@@ -233,7 +233,7 @@ export function readService(name: string, service: Tree, warn: (text: string) =>
   throw new ComposeError(`${fieldPath} cannot be ${JSON.stringify(issue.input)}: ${issue.message}`);
 }
 
-/** Whether another service waits for `service` to complete, as for a migration. */
+/** Whether another service waits for `service` to complete, as an app waits for its database migration. */
 export const isAwaitedStep = (specs: ReadonlyMap<string, ServiceSpec>, service: string): boolean =>
   [...specs.values()].some(
     ({ depends_on: dependsOn }) => dependsOn?.[service]?.condition === "service_completed_successfully",

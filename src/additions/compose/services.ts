@@ -23,9 +23,10 @@ interface ExposedPort {
 }
 
 /**
- * Builds the Services, the NetworkPolicy and the Ingresses of one pod. As in a Compose network, all ports are
- * reachable. The Services also list the known ports, for Ingresses and `port-forward`. A port is known if the Compose
- * file declares it or if it appears in `configText`, the text of the project's settings and configuration files.
+ * Builds the Kubernetes Services, the NetworkPolicy and the Ingresses for a Compose service's pod. As in a Compose
+ * network, all ports are reachable, even if a Service does not list them. Ingresses and `port-forward` need listed
+ * ports, so the Services list those that the Compose file declares or that `configText` mentions. `configText` is the
+ * text of the project's settings and configuration files.
  */
 export function networkObjectsOf(
   context: Context,
@@ -88,6 +89,7 @@ export function networkObjectsOf(
       ),
     },
   };
+  // This Service backs the routes that specify no port. It targets the lowest TCP port that the image exposes.
   const imagePortServiceObject: ComposedObject = {
     apiVersion: "v1",
     kind: "Service",
@@ -129,7 +131,10 @@ function noteNameDifferences(context: Context, service: string, spec: ServiceSpe
     }
 }
 
-/** The names of the service's ClusterIP Services. Each valid alias gets one, unless another service shares it. */
+/**
+ * Returns the names of the ClusterIP Services to create for a Compose service: its own name, and each valid alias that
+ * no other Compose service uses.
+ */
 export function serviceNamesOf(context: Context, service: string, spec: ServiceSpec): string[] {
   const { specs, names } = context;
   if (spec.network_mode === "none" || ownerOf(specs, service) !== service) return [];

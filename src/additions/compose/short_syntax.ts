@@ -74,7 +74,7 @@ function parseBuild(section: Tree, where: string, resolve: (path: string) => str
   return build;
 }
 
-/** Makes `directory` the context of each build that has none after the files are merged. */
+/** Sets `build.context` to `directory` wherever it is missing. Call this after the Compose files are merged. */
 export function withDefaultContexts(project: Tree, directory: string): Tree {
   if (!isRecord(project.services)) return project;
   const services = Object.entries(project.services).map(([name, service]) =>

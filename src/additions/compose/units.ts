@@ -2,7 +2,10 @@ import { ComposeError } from "./compose_error.ts";
 
 const unitSeconds: Readonly<Record<string, number>> = { us: 1e-6, ms: 1e-3, s: 1, m: 60, h: 3600 };
 
-/** Converts a duration such as "1m30s" to whole seconds, at least one. Undefined if it is not set. */
+/**
+ * Converts a duration such as "1m30s" to whole seconds, with a minimum of 1. Returns undefined if `text` is unset or
+ * "0".
+ */
 export function seconds(text: string | number | undefined, where: string): number | undefined {
   if (text === undefined) return undefined;
   const parts = [...String(text).matchAll(/(\d+(?:\.\d+)?)(us|ms|s|m|h)/g)];

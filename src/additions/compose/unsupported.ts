@@ -88,6 +88,7 @@ export function ignoredKeyNotes(original: unknown, parsed: unknown, path: readon
 }
 
 const fileKeys = ["file", "environment", "content", "external", "name"];
+/** For each top-level section: its supported keys, and the advice to give for any other key. */
 const sections = {
   volumes: [
     ["name", "external", "driver_opts"],

@@ -85,6 +85,7 @@ export async function workloadOf(
     noteRestarts(context, member, memberSpec, isJob);
     configText.push(text);
   }
+  // Add a placeholder hostPath volume, so that Pod Security admission sees that the pod needs host access.
   if (Object.values(settings).some(needsHostAccess) && !volumes.volumes.some(({ hostPath }) => hostPath))
     volumes.volumes.push(hostAccessVolume);
   const labels = selectorOf(context, service);
@@ -119,7 +120,7 @@ export async function workloadOf(
       // With service links, a service named "db" would set DB_PORT=tcp://... in every container, which applications
       // misread as their own setting.
       enableServiceLinks: false,
-      // The token would be mounted below /run/secrets, where the Compose file's secrets are.
+      // The service account token would be mounted below /run/secrets, and clash with the Compose file's secrets.
       automountServiceAccountToken: false,
       ...fields,
       ...(Object.keys(nodeSelector).length > 0 ? { nodeSelector } : {}),
@@ -143,9 +144,9 @@ export async function workloadOf(
   }
   const selector = { matchLabels: labels };
   if (spec.deploy?.mode === "global") return workload("apps/v1", "DaemonSet", { selector });
-  // Two pods must not overlap if they would write to the same volume or need the same host port.
+  // The old and new pods must not run at the same time if they write to the same volume or need the same host port.
   const isExclusive = volumes.isExclusive || hostPorts.length > 0 || spec.network_mode === "host";
-  // By default, stop the old pod of a single replica first, as Compose stops a container before it starts the
+  // A single-replica service defaults to stop-first, because Compose also stops a container before it starts the
   // replacement.
   const order = spec.deploy?.update_config?.order ?? (replicas > 1 ? "start-first" : "stop-first");
   if (isExclusive && spec.deploy?.update_config?.order === "start-first")
@@ -156,10 +157,7 @@ export async function workloadOf(
   return workload("apps/v1", "Deployment", { replicas, selector, ...strategy });
 }
 
-/**
- * Returns the workloads that the pod's services depend on, each with its `depends_on` condition. `owner` is the pod's
- * main service.
- */
+/** Returns the workloads that the pod's services depend on, each with its `depends_on` condition. */
 function dependenciesOf(context: Context, owner: string, members: readonly [string, ServiceSpec][]) {
   const { specs, names, reject, note } = context;
   const conditions = new Map<string | undefined, string>();

@@ -2,7 +2,7 @@
 export type AppFiles = Readonly<Record<string, string>>;
 
 /**
- * The bundled files. The build replaces this value. When Wherry runs from source, it stays undefined and the files are
- * bundled on the first request.
+ * The bundled files. The build script replaces `undefined` with their contents. When Wherry runs from source, the files
+ * are bundled on the first request instead.
  */
 export const builtApp: AppFiles | undefined = undefined;

@@ -14,8 +14,8 @@ const formEncoded = (text: string) => new URLSearchParams({ _: text }).toString(
 const basicCredentials = (id: string, secret: string) => btoa(`${formEncoded(id)}:${formEncoded(secret)}`);
 
 /**
- * Returns the client credentials for each authentication method that the issuer supports, in the order in which to try
- * them. The result is empty if none of the `methods` uses a client secret.
+ * Returns the credentials to try, in order: one for each secret-based authentication method in `methods`, which the
+ * issuer supplies. The result is empty if there is no such method. A client without a secret sends only its ID.
  */
 export function clientCredentials({ clientId, clientSecret }: OAuthClient, methods: readonly string[]): Credentials[] {
   if (clientSecret === undefined) return [{ fields: { client_id: clientId } }];

@@ -42,6 +42,7 @@ function createServer(caKeyPem = "key") {
 
 const origin = { origin: `https://${host}` };
 
+/** Signs in. A session consists of a cookie and a session key, and each API request must carry both. */
 async function sessionOf(instance: ReturnType<typeof createServer>) {
   const response = await instance.send("POST", "/console/session", origin, { token: "good" });
   expect(response.status).toBe(200);
@@ -105,7 +106,8 @@ test("a session authenticates the page's requests on every server for twelve hou
   const instance = createServer();
   const { cookie, own: keyHeader, socket: socketHeaders } = await sessionOf(instance);
   await instance.send("GET", "/api/v1/pods", { cookie, ...keyHeader });
-  // Without the key, this could be a link, an image or a form on any site.
+  // The cookie alone must not authenticate, because a link, an image or a form on another site could cause this
+  // request.
   await instance.send("GET", "/api/v1/pods", { cookie });
   await instance.upgrade({ cookie, ...socketHeaders, ...origin });
   await instance.upgrade({ cookie, ...socketHeaders, origin: "https://elsewhere.example" });

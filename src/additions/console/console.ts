@@ -35,6 +35,7 @@ export interface ConsoleOptions extends CookieKeyOptions {
 const maxBodyLength = 64 * 1024;
 
 const SignIn = z.union([
+  // `page` is a random ID of the browser's page load. It lets that page retry with the same one-time code.
   z.object({ code: z.string(), page: z.string().optional() }),
   z.object({ token: z.string().trim().min(1) }),
 ]);
@@ -44,6 +45,7 @@ export function withConsole(options: ConsoleOptions): HttpHandler {
   const cookie = sessionCookie(options);
   const codes = new SignInCodes(options.clock, options.random);
   const routes = new ConsoleRoutes(options, cookie, codes);
+  // Replaces a valid session (the cookie plus its session key) with the user's bearer token.
   const applySession = (request: Request, key: string | undefined) => {
     const token = cookie.tokenOf(request, key);
     if (token === undefined) return;
@@ -124,8 +126,8 @@ class ConsoleRoutes {
   }
 
   /**
-   * Handles a request from `wherry console`: exchanges the bearer token from its kubeconfig for a one-time sign-in
-   * code.
+   * Exchanges a bearer token for a one-time sign-in code. `wherry console` calls this route with the token from the
+   * user's kubeconfig.
    */
   async #createCode(request: Request): Promise<Response> {
     const token = /^Bearer +(\S+) *$/i.exec(request.headers.get("authorization") ?? "")?.[1];

@@ -6,7 +6,8 @@ import type { Random } from "../../env/random.ts";
 
 export interface CookieKeyOptions {
   /**
-   * The cluster CA's private key in PEM format. The encryption key is derived from it, because all servers share it.
+   * The cluster CA's private key in PEM format. All servers have this key, so the cookie's encryption key is derived
+   * from it.
    */
   readonly caKeyPem: string;
   readonly clock: Clock;
@@ -23,10 +24,12 @@ export interface CookieSpec<T> {
   readonly purpose: string;
   readonly maxAgeSeconds: number;
   readonly sameSite: "Strict" | "Lax";
+  /** The schema that validates the decrypted content. */
   readonly content: z.ZodType<T>;
 }
 
 const [nonceBytes, tagBytes] = [12, 16];
+/** `endsMs` is the expiry time in Unix milliseconds. It is encrypted together with the content. */
 const Expiry = z.object({ endsMs: z.number() });
 
 export class EncryptedCookie<T extends object> {

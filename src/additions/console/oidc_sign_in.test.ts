@@ -15,8 +15,8 @@ const cookiesOf = (response: Response) =>
     .join("; ");
 
 /**
- * Sets up a sign-in against a fake issuer. `client.accepts` is the authentication method and credentials that the
- * issuer requires, such as "post SECRET".
+ * Sets up a sign-in against a fake issuer. `discovery` overrides fields of its discovery document. The issuer accepts
+ * only `client.requiredAuth`, which has the form "post SECRET" or "basic ID:SECRET".
  */
 function setUp(discovery: object = {}, client?: { readonly secret: string; readonly accepts: string }) {
   const keyOptions = { caKeyPem: "key", clock: new VirtualClock(), random: new SeededRandom(1) };
@@ -100,6 +100,8 @@ test("rejects an expired callback or a callback for another browser's sign-in", 
   expect(issuer.redeemed).toEqual([]);
 });
 
+// Each row has the expected failure reason and the ID token's claims. If the claims are undefined, the issuer rejects
+// the code. The cluster rejects the user "stranger".
 test.each([
   ["unknown", { nonce: "of another sign-in" }],
   ["unknown", { sub: "stranger" }],

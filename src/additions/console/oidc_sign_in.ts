@@ -29,7 +29,16 @@ export interface OidcOptions extends CookieKeyOptions {
   readonly isValidToken: (token: string) => Promise<boolean>;
 }
 
-/** Why a sign-in failed. The page has a fixed message for each reason, so it never displays text from the URL. */
+/**
+ * Why a sign-in failed. The page has a fixed message for each reason, so it never displays text from the URL.
+ * - "unreachable": the issuer's discovery document is unavailable or invalid.
+ * - "stale": the attempt has expired, or was started in another browser.
+ * - "denied": the issuer returned no authorization code.
+ * - "client": the console could not authenticate to the issuer.
+ * - "refused": the token request failed for another reason.
+ * - "unknown": the ID token has the wrong nonce, or the cluster rejects it.
+ * - "long": the ID token is too long for a cookie.
+ */
 export type OidcFailure = "unreachable" | "stale" | "denied" | "client" | "refused" | "unknown" | "long";
 
 export const callbackPath = "/console/oidc/callback";
@@ -47,8 +56,8 @@ const Claims = z.object({ nonce: z.string() });
 const Attempt = z.object({ state: z.string(), nonce: z.string(), verifier: z.string(), redirectUri: z.string() });
 
 /**
- * The limits for requests to the issuer. They are short, because a browser is waiting. The POST that redeems a code is
- * never retried.
+ * The limits for requests to the issuer. The timeout is short, because a browser is waiting. `attempts` does not apply
+ * to the POST that redeems a code, which is never retried.
  */
 const limits = { totalMs: 10_000, attempts: 2, maxBytes: 1 << 20 };
 /**
@@ -188,8 +197,8 @@ export class OidcSignIn {
 }
 
 /**
- * The scopes for the claims that the API reads. The groups scope is not standard, and issuers reject unknown scopes, so
- * it is requested only if the issuer lists it.
+ * Returns the scopes that provide the username and groups claims. A groups scope is requested only if the issuer lists
+ * it, because that scope is not standard and issuers reject unknown scopes.
  */
 function scopesOf({ usernameClaim, groupsClaim }: Issuer, supported: readonly string[]): string[] {
   const nameScopes = usernameClaim === "sub" ? [] : [usernameClaim === "email" ? "email" : "profile"];

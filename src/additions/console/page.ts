@@ -9,8 +9,8 @@ import { strings } from "./app/strings.ts";
 const reloadScript = `addEventListener("error", ({ target }) => target === window || setTimeout(() => location.reload(), 1000), true)`;
 
 /**
- * A script that starts the overview's requests, so that the data downloads together with the app's scripts.
- * app/early_responses.ts hands the responses to the app.
+ * An inline script that sends the API requests of the overview page early, while the app's scripts are still
+ * downloading. app/early_responses.ts hands the responses to the app.
  */
 const prefetchScript = () => `globalThis.earlyRequests = new Map(${JSON.stringify(firstRequests())}.map((path) => {
   const controller = new AbortController();
@@ -27,7 +27,7 @@ export interface PageOptions {
   readonly issuerHost: string;
   /** Whether the request had a session cookie. If so, the page requests the cluster's data immediately. */
   readonly hasSession: boolean;
-  /** The names of the chunks that app.js imports. They are preloaded in parallel with it. */
+  /** The chunks that app.js imports. The browser preloads them while it downloads app.js. */
   readonly parts: readonly string[];
   /** The stylesheet. It is inlined, so that the browser can paint before it has loaded anything else. */
   readonly style: string;

@@ -25,6 +25,7 @@ function createServer() {
     publicHost: async () => host,
   });
   const handler = withPublicHost(inner, sessionCookie(key));
+  // Builds a request as the ingress proxy would forward it from the console's public hostname.
   const request = (path: string, headers: Record<string, string> = {}) =>
     new Request(`https://${host}${path}`, {
       headers: { "x-wherry-console-host": "1", "x-real-ip": "198.51.100.7", ...headers },

@@ -1,4 +1,7 @@
-/** Restricts the requests that the ingress proxy forwards for the console's hostname, which may be on the internet. */
+/**
+ * Restricts requests to the console's public hostname, which may be reachable from the internet. The ingress proxy
+ * forwards these requests, and marks them with `consoleHostHeader`.
+ */
 import type { HttpHandler, Peer } from "../../env/http.ts";
 import { parseIp } from "../../lib/ip.ts";
 import { consoleHostHeader } from "../wherry_api/networking/console_ingress.ts";
@@ -6,14 +9,14 @@ import { isConsolePath, messageResponse, pathOf, sessionKeyOfRequest, sessionKey
 import type { SessionCookie } from "./session_cookie.ts";
 
 /**
- * The routes that nodes use. They are blocked even for a signed-in user, because anyone with a node's join token can
- * sign in.
+ * The routes that nodes use to join and connect. They are blocked even with a session. A join token is enough to sign
+ * in, so its holder could otherwise reach these routes from the internet.
  */
 const nodeRoutes = /\/wherry\/+v1\/+(join|agent)\b/;
 
 /**
- * Wraps the API port's HTTP handler, and must be outside every wrapper that accepts cluster credentials. Requests for
- * other hostnames pass through unchanged.
+ * Wraps the API port's HTTP handler. This wrapper must see each request before any handler that accepts cluster
+ * credentials. Requests for other hostnames pass through unchanged.
  */
 export function withPublicHost(inner: HttpHandler, cookie: SessionCookie): HttpHandler {
   /** Removes the Authorization header, and returns a response if the request must not reach the API. */

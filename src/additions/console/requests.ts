@@ -1,6 +1,6 @@
 /**
- * HTTP helpers for the console's server side: reading the session key from a request, checking its path and origin, and
- * building responses.
+ * HTTP helpers for the console's server side. The session key is a secret that the page must send together with the
+ * session cookie, in a header or as a WebSocket subprotocol.
  */
 import { keyHeader, keyProtocol } from "./app/model/session_key.ts";
 
@@ -18,8 +18,8 @@ export function sessionKeyOfWebSocket(request: Request): string | undefined {
 export function removeSession(request: Request): void {
   const { headers } = request;
   headers.delete("cookie");
-  // Keep the header with a dummy value, because the API server uses its presence to recognise console requests and
-  // compress more of their responses.
+  // Keep the header, but with a dummy value. The API server recognises console requests by this header, and compresses
+  // more kinds of responses for them.
   if (headers.has(keyHeader)) headers.set(keyHeader, "1");
   const protocols = protocolsOf(request).filter((protocol) => !protocol.startsWith(keyProtocol));
   if (protocols.length === 0) headers.delete(protocolsHeader);

@@ -22,8 +22,8 @@ export class ServedFiles {
   }
 
   /**
-   * Returns the chunks that app.js imports, and the stylesheet. Both are empty if bundling fails. The request for
-   * app.js then returns the error.
+   * Returns the stylesheet and the names of the chunks that app.js imports. If bundling fails, both are empty, and the
+   * error is reported later, when the browser requests app.js.
    */
   async forPage(): Promise<Pick<PageOptions, "parts" | "style">> {
     const files = await this.#loadAppFiles().catch(() => undefined);

@@ -15,8 +15,8 @@ export class SessionCookie {
   readonly #random: Random;
 
   constructor(options: CookieKeyOptions) {
-    // Earlier releases would accept this cookie without its session key. To prevent that, `purpose` differs from
-    // theirs, so they derive another encryption key and cannot decrypt the cookie.
+    // Earlier Wherry releases do not check the session key, so they must not accept this cookie. The encryption key is
+    // derived from `purpose`, and those releases use a different `purpose`, so they cannot decrypt the cookie.
     const spec = { purpose: "wherry console session 2", maxAgeSeconds: 12 * 3600, content: Session };
     this.#cookie = new EncryptedCookie({ ...spec, name: "__Host-wherry", sameSite: "Strict" }, options);
     this.#random = options.random;

@@ -8,7 +8,7 @@ const maxCodes = 1000;
 interface IssuedCode {
   readonly token: string;
   readonly expiresAtMs: number;
-  /** The ID of the page that has redeemed the code. */
+  /** The random ID of the browser page that redeemed the code. Undefined while the code is unused. */
   readonly page?: string;
 }
 
@@ -34,8 +34,8 @@ export class SignInCodes {
   }
 
   /**
-   * Returns the token, or undefined if the code is unknown, used or expired. The same `page` may redeem a code again,
-   * because the response may have been lost.
+   * Returns the token, or undefined if the code is unknown, used or expired. A retry with the same `pageId` succeeds,
+   * because the first response may have been lost.
    */
   redeem(code: string, page?: string): string | undefined {
     this.#dropExpired();

@@ -23,14 +23,15 @@ import { type ReleaseOrigin, ReleaseRecorder, type StartedTrial } from "./releas
 
 export interface ApplyBundleOptions extends PreviewOptions, Omit<ExecuteOptions, "onRecorded"> {
   /**
-   * If set, the deploy is recorded as a release with this origin. A set of manifests without a name has no releases.
+   * Where the deploy came from. If set, the deploy is recorded in the release history. Unnamed sets of manifests have
+   * no release history.
    */
   readonly release?: ReleaseOrigin | undefined;
-  /** Whether to wait for the old pods of a Compose service to stop, if its new pods start first. */
+  /** Whether to wait until the rolling updates of Compose services have stopped their old pods. */
   readonly awaitsReplacement?: boolean | undefined;
   /**
-   * Called after the first checks have passed, before anything is written. The `mustRecreate` option is evaluated again
-   * afterwards.
+   * Called after the first checks have passed, before anything is written. The inherited `mustRecreate` callback is
+   * called again afterwards, so this hook may change its result.
    */
   readonly onPreviewed?: ((preview: Preview) => Promise<void>) | undefined;
   /** Called after all checks have passed and the namespaces exist, before any other object is applied. */
@@ -39,8 +40,8 @@ export interface ApplyBundleOptions extends PreviewOptions, Omit<ExecuteOptions,
 
 export interface ApplyResult {
   /**
-   * True if all steps succeeded and no Ingress host or Service port is in use by another object. For a Compose project,
-   * no service may have failed to start either.
+   * True if all steps succeeded, no Ingress host or Service port conflicts with another object, and no Compose service
+   * failed to start.
    */
   readonly isOk: boolean;
   /** The errors, which were also reported as events. */
@@ -53,7 +54,10 @@ export interface ApplyResult {
   readonly record: DeploymentRecord | undefined;
   /** The number of the new release. Undefined if none was recorded, for example because nothing has changed. */
   readonly release?: number | undefined;
-  /** The trial of the new release, which `concludeRelease` waits for. */
+  /**
+   * The new release's trial: the period in which it is rolled back automatically if it fails. `concludeRelease` waits
+   * for the trial to end.
+   */
   readonly trial?: StartedTrial | undefined;
 }
 
@@ -103,7 +107,8 @@ async function checkAndExecute(
       event.type === "object" && isCreated(keyOf(event.object)) ? undefined : context.report(event);
     const onRecorded = async () => recorder?.start(checked);
     const record = await execute({ ...locked, report }, checked, { ...options, onRecorded });
-    // The executor does not call `onRecorded` if a pull fails or if nothing changes.
+    // Start recording the release if `execute` has not done so. It skips `onRecorded` if an image pull fails or nothing
+    // changes.
     await onRecorded();
     return { checked, preview, record };
   };
@@ -127,8 +132,8 @@ async function checkAndExecute(
     const changed = [...checked.decisions].flatMap(([step, { action }]) =>
       step.type === "apply" && action !== "unchanged" ? keyOf(refOf(step.manifest)) : [],
     );
-    // A plan can apply an object twice, so use each object's last manifest. Skip a project's published ports, because
-    // `reportServices` checks them.
+    // A plan can apply an object twice, so use each object's last manifest. Skip a Compose project's LoadBalancer
+    // Services, because `reportServices` checks them.
     const lastManifestByKey = new Map(manifestsOf(checked).map((one) => [keyOf(refOf(one)), one]));
     const exposedObjects = [...lastManifestByKey.values()].filter((one) => !(isProject && isPublished(one)));
     await Promise.all([
@@ -179,8 +184,8 @@ async function needsRecreation(checked: CheckedPlan, { mustRecreate }: PreviewOp
 }
 
 /**
- * Returns the last preview, corrected to list the namespaces that this apply created as new. The last check ran after
- * they were created, so it saw them as existing.
+ * Corrects the `last` preview so that it shows `createdNamespaces` as new. That preview was computed after these
+ * namespaces were created, so it shows them as existing.
  */
 function withCreatedNamespaces(last: Preview, first: Preview, created: readonly Manifest[]): Preview {
   const keys = created.map((one) => keyOf(refOf(one)));
@@ -192,8 +197,8 @@ function withCreatedNamespaces(last: Preview, first: Preview, created: readonly 
 }
 
 /**
- * Creates the bundle's new namespaces and runs `work`. If `work` fails before it calls `keep`, the new namespaces are
- * deleted again.
+ * Creates the bundle's new namespaces and runs `work`. If `work` fails before it calls `keepNamespaces`, the new
+ * namespaces are deleted again.
  */
 async function withNamespaces<T>(
   context: DeployContext,

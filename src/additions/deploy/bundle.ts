@@ -37,18 +37,22 @@ export interface Bundle {
    */
   readonly generated?: Readonly<Record<string, string>> | undefined;
   /**
-   * If true, the new pod of a stateless Compose service starts before the old pod stops (see plan/rolling_updates.ts).
-   * A new project keeps this setting for later deploys. "ifNew" does not change an existing project. "asRunning"
-   * applies only to the services that already start their new pod first.
+   * Whether stateless Compose services start their new pod before the old pod stops (see plan/rolling_updates.ts).
+   * - true: yes. If the project is new, the setting is also saved for later deploys.
+   * - "ifNew": like true for a new project, but has no effect on an existing project.
+   * - "asRunning": only for the services that are already updated this way.
    */
   readonly overlapsVersions?: boolean | "ifNew" | "asRunning" | undefined;
   /** The workloads whose running pods listen on their declared port (see `assumedPort` in plan/rolling_updates.ts). */
   readonly listeningWorkloads?: readonly string[] | undefined;
-  /** The names of the saved variables that would get their value from .env instead. Each one is a hazard. */
+  /**
+   * The names of the variables whose saved value would be replaced by a value from .env. The user must confirm each
+   * replacement.
+   */
   readonly replacedByDotEnv?: readonly string[] | undefined;
   /** The hostname that the user gave with `wherry deploy --host`. */
   readonly domain?: string | undefined;
-  /** What manages the deployment, such as a Git source (default: a user who applies it by hand). */
+  /** The manager of this deployment, such as a Git source (default: a user who deploys manually). */
   readonly owner?: Owner | undefined;
   /**
    * The Compose project's name as the user wrote it, before it was normalized to a label value (default: `project`).
@@ -80,7 +84,7 @@ export const readInThisProcess: Reader = async (input) => (await import("./read/
 
 /**
  * Builds a bundle from parsed files by resolving each object's kind and namespace. `requestedNamespace` is the
- * namespace that the user asked for. If it is undefined, manifests without a namespace go to `fallback`.
+ * namespace that the user asked for. If it is undefined, manifests without a namespace go to `defaultNamespace`.
  */
 export async function resolveBundle(
   api: RestClient,
@@ -147,7 +151,10 @@ export function composeBundle(composed: Composed, namespace: string, source: str
   };
 }
 
-/** The Namespace to create if the bundle needs one that it does not define. */
+/**
+ * Returns a manifest for the bundle's default namespace. Returns undefined if the bundle already defines that
+ * Namespace, or has no objects in it.
+ */
 export function implicitNamespace({
   namespace,
   manifests,

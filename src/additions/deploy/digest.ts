@@ -13,7 +13,8 @@ import type { Change } from "./preview_types.ts";
 export function digestOf({ objects }: Observed, { steps, hazards }: Plan, changes: readonly Change[]): string {
   const live = new Map(objects.map((one) => [keyOf(refOf(one)), one.object.metadata]));
   const plannedWrites = changes
-    // Ignore Namespaces, because an apply creates them before its last check.
+    // Leave out objects that are not written ("orphan" means no longer in the files, but kept). Also leave out
+    // Namespaces: an apply creates them before it recomputes this hash, so their entries would differ from the preview.
     .filter(({ action, object }) => !/^(unchanged|orphan)$/.test(action) && object.kind !== "Namespace")
     .map(({ object, action, fields }) => {
       const { uid, resourceVersion } = live.get(keyOf(object)) ?? {};

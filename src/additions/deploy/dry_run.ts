@@ -67,8 +67,8 @@ export function liveObject({ objects }: Observed, target: Target): AnyObject | u
 }
 
 /**
- * Whether changes to the object are left out of the output. This applies to the versioned Secrets that hold a service's
- * environment variables.
+ * Whether changes to the object are left out of previews and progress messages. This is true for the generated Secrets
+ * that hold a Compose service's environment variables.
  */
 export const isHidden = (object: AnyObject | undefined): boolean =>
   object?.metadata?.labels?.[environmentLabel] !== undefined;
@@ -131,7 +131,8 @@ class DryRun {
     const changes = this.#changesOf(results);
     const decisions = new Map<Step, Decision>();
     for (const [step, { decision }] of resultsByStep) if (decision !== undefined) decisions.set(step, decision);
-    // A failed first build leaves an empty deployment record, so check the record's contents.
+    // The deployment record lists what earlier deploys applied. Treat an empty record as a first deploy too, because a
+    // failed first image build leaves an empty record.
     const isFirstDeploy = !observed.record?.objects.length && !observed.record?.services.length;
     const generalNotes = isFirstDeploy ? (bundle?.generalNotes ?? []) : [];
     const preview: Preview = {
@@ -167,6 +168,7 @@ class DryRun {
     const { observed, plan, bundle } = this.#planToCheck;
     const changes = new Map(results.flatMap(({ change }) => (change ? [[keyOf(change.object), change] as const] : [])));
     const hidden = observed.objects.filter(({ object }) => isHidden(object)).map((one) => keyOf(refOf(one)));
+    // An "orphan" is an object that is no longer in the files, but stays in the cluster.
     for (const { object } of bundle === undefined ? [] : plan.kept)
       if (!changes.has(keyOf(object)) && !hidden.includes(keyOf(object)))
         changes.set(keyOf(object), { object, action: "orphan", fields: [] });
@@ -178,8 +180,8 @@ class DryRun {
     try {
       if (step.type === "apply") return await this.#checkApply(step);
       if (step.type === "delete") return await this.#checkDelete(step.target);
-      // A "close" step applies a restricted version of an object that exposes a service. A "release" step removes owner
-      // references from a PVC.
+      // A "close" step removes old ports or routes from a Service or an Ingress, without adding the new ones yet. A
+      // "release" step removes owner references from a PVC.
       if (step.type === "close") {
         const live = liveObject(this.#planToCheck.observed, step.manifest);
         await applyObject(this.#context, step.manifest, { ...this.#dryRunOptions(step.manifest), live });
@@ -251,7 +253,8 @@ class DryRun {
       if (live?.kind === "Job" && cause instanceof StatusError && cause.message.includes("field is immutable"))
         return this.#checkReplacement(manifest, live);
       if (!this.#isCausedByPendingPrerequisite(manifest, cause)) {
-        // Mark a failed prerequisite as pending, so that the objects that need it do not repeat its problem.
+        // Treat a prerequisite that failed its check as pending. Otherwise every object that needs it would also report
+        // a "not found" error.
         if (isPrerequisite) this.#pendingPrerequisites.push(manifest);
         throw error;
       }
@@ -264,7 +267,7 @@ class DryRun {
     // Replace a workload that is still terminating, as after an interrupted deploy or removal.
     if (live.metadata?.deletionTimestamp !== undefined) return podTemplateOf(live) !== undefined;
     if (this.#planToCheck.project === undefined) return false;
-    // Applying again retries a failed Job, because the cause may have been external.
+    // Replace a failed Job so that it runs again, because the cause of the failure may have been external.
     if (kind.kind === "Job") return mustRecreate || hasJobFailed(live);
     const isHeadless = (service: AnyObject) => fieldOf(service, "spec", "clusterIP") === "None";
     return kind.kind === "Service" && isHeadless(live) !== isHeadless(object);
@@ -280,6 +283,7 @@ class DryRun {
     if (before.metadata?.deletionTimestamp !== undefined)
       throw new DeployError("it is being deleted. Deploy again after it is gone");
     let fields: readonly FieldChange[] = fieldChanges(before, after);
+    // A deploy also resumes Compose services that were stopped.
     const resumption = project === undefined ? undefined : resumptionOf(after);
     if (project !== undefined)
       fields = await withChangedVariables(this.#context.api, manifest, bundle?.manifests ?? [], fields);
@@ -313,8 +317,8 @@ class DryRun {
   }
 
   /**
-   * Whether the dry run failed only because an earlier object of the bundle does not exist yet. A missing namespace
-   * hides no authorization or validation error, because the server runs those checks first.
+   * Whether the dry run failed only because a prerequisite from the same bundle does not exist yet. It is safe to
+   * ignore a "namespace not found" error, because the server has already authorized and validated the request by then.
    */
   #isCausedByPendingPrerequisite({ kind }: Manifest, error: unknown): boolean {
     if (!(error instanceof StatusError) || missingRight(error) !== undefined) return false;

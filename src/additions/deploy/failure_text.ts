@@ -35,7 +35,8 @@ export function failureTexts(target: Target | Manifest, failure: unknown): strin
     return unknownFields.map((field) =>
       withLocation(field, `unknown field ${field}. Check its spelling and indentation`),
     );
-  // Hide the message for a Secret, because the server quotes a patch that it cannot decode, including the values.
+  // Do not show the server's message for a Secret. If the server cannot decode a patch, it quotes the whole patch,
+  // including the secret values.
   if (target.kind.kind === "Secret" && causes.some(({ field }) => field === "patch"))
     return [withLocation("", "a value has the wrong type. Quote numbers and booleans, and use base64 under data")];
   if (causes.length > 0)

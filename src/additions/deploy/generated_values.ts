@@ -51,7 +51,7 @@ function valuesOf(secret: AnyObject | undefined): Values {
   return Object.fromEntries(entries.map(([name, value]) => [name, Buffer.from(String(value), "base64").toString()]));
 }
 
-/** Returns no values if the caller may not read the Secret. */
+/** Returns the project's stored values. The result is empty if the Secret is missing or the user may not read it. */
 export async function storedValues(api: RestClient, project: ProjectName): Promise<Values> {
   const { namespace, name } = secretOf(project);
   return valuesOf(await findObject(api, resourcePath(secretKind, namespace, name)).catch(undefinedIfHidden));

@@ -58,7 +58,7 @@ export function podSpecOf(object: AnyObject): DeepReadonly<PodSpec> | undefined 
   return spec?.template?.spec;
 }
 
-/** Drops all other fields, such as a UID. */
+/** Returns a copy with only the `ObjectRef` fields. Extra fields, such as a UID, are dropped. */
 export const objectReference = ({ apiVersion, kind, namespace, name }: ObjectRef): ObjectRef => ({
   apiVersion,
   kind,

@@ -21,8 +21,8 @@ export interface ApplyOptions {
   readonly manager?: string | undefined;
   readonly fieldValidation?: string;
   /**
-   * Resets an environment variable that was manually switched between `value` and `valueFrom`. kubectl fails in that
-   * case.
+   * Whether to restore the manifest's version of an environment variable that a user switched between `value` and
+   * `valueFrom` in the live object. `kubectl apply` fails on such a variable.
    */
   readonly resetsVariables?: boolean;
   /** Deletes a Secret key that was removed from the manifest's `stringData`. kubectl leaves such a key in place. */
@@ -37,7 +37,7 @@ export interface ApplyOptions {
 
 export interface Applied {
   readonly object: AnyObject;
-  /** Undefined if the object was created. */
+  /** The object before the apply. Undefined if the apply created it. */
   readonly before?: AnyObject;
   readonly operation: "created" | "configured" | "unchanged";
 }

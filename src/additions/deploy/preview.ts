@@ -12,8 +12,8 @@ import { observe } from "./record/observe.ts";
 export type { Change, Preview, PreviewOptions } from "./preview_types.ts";
 
 /**
- * Returns the preview. Failed checks are listed in it; this throws only if the cluster fails to respond. No events are
- * reported.
+ * Returns a preview of the changes, without reporting progress. Failed checks are listed in the preview. Throws only if
+ * the cluster fails to respond.
  */
 export async function preview(context: DeployContext, bundle: Bundle, options: PreviewOptions = {}): Promise<Preview> {
   return (await checkBundle(context, bundle, options)).preview;

@@ -25,14 +25,16 @@ export interface Preview {
   /** Objects that are no longer in the files but will not be deleted, each with the reason. */
   readonly kept: readonly KeptObject[];
   /**
-   * A hash of the preview. It changes if the files change, or if a live object that would be written changes (other
-   * than its status).
+   * A hash that detects an outdated preview. It covers the files and the live objects that the deploy would modify,
+   * excluding their status.
    */
   readonly digest: string;
 }
 
 export interface PreviewOptions extends PlanOptions {
-  /** The digest of an earlier preview. The apply is rejected if its own digest differs. */
+  /**
+   * The digest of an earlier preview. The apply computes the preview again, and is rejected if the digest has changed.
+   */
   readonly digest?: string | undefined;
   /** Whether a workload's pods must be re-created even if it is unchanged, for example after its image was rebuilt. */
   readonly mustRecreate?: ((manifest: Manifest) => boolean | Promise<boolean>) | undefined;

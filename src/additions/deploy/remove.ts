@@ -35,6 +35,7 @@ export async function applyRemoval(
     if (name !== undefined && checkedPlan.plan.record !== undefined)
       await recordPodStates(lockedContext, checkedPlan.plan.record.id);
     const record = await execute(lockedContext, checkedPlan, options);
+    // `forgets` asks to also delete the project's saved files, variables and deployment record.
     const isFullyRemoved = request.forgets && !request.workloads && record === undefined && errors.length === 0;
     if (name !== undefined && isFullyRemoved && !mayHaveData(checkedPlan))
       await deleteValues(lockedContext.api, { namespace, name });
@@ -46,7 +47,7 @@ export async function applyRemoval(
 
 /**
  * Returns the deployments whose record or saved files are removed. Their releases (the deploy history) must be deleted
- * too, because the releases contain copies of the same values.
+ * too, because the releases contain copies of the files and variables.
  */
 function forgottenDeployments({ plan }: CheckedPlan, request: RemovalRequest): DeploymentId[] {
   const { namespace, project, forgets, workloads, keepsAttached } = request;
@@ -65,8 +66,10 @@ function forgottenDeployments({ plan }: CheckedPlan, request: RemovalRequest): D
  * values are not deleted, because a database still needs its password.
  */
 function mayHaveData({ observed: { record } }: CheckedPlan): boolean {
-  // No deployment record means that an earlier removal deleted it and deliberately kept the generated values.
+  // If there is no deployment record, assume that data remains: an earlier removal deleted the record and deliberately
+  // kept the generated values.
   if (record === undefined) return true;
+  // "copy" is a read-only copy of files, and "none" is a file that is not mounted.
   const isData = ({ backing }: RecordedMount) => backing.type !== "copy" && backing.type !== "none";
   const { objects, services } = record;
   return (

@@ -17,7 +17,10 @@ import { readReleases } from "./releases/ledger.ts";
 
 const SavedSettings = z.object({
   host: z.string().optional(),
-  /** The service that `host` was last routed to. Other profiles or new services must not move the domain. */
+  /**
+   * The Compose service that `host` was last routed to. It is saved so that the domain stays with this service when
+   * profiles or services are added.
+   */
   hostService: z.string().optional(),
   port: z.int().optional(),
   tls: z.enum(tlsModes).optional(),
@@ -69,8 +72,8 @@ export async function readSettings(api: RestClient, { name, namespace }: Project
 }
 
 /**
- * Drops the settings that a rollback has undone. A rollback to a release without settings leaves the newer Secret
- * behind, and only its `directories` field is still valid.
+ * Drops the settings that a rollback has undone. If the restored release had no settings Secret, the newer Secret
+ * remains as an orphan. Only its `directories` field is then still valid.
  */
 export async function withoutOutdated(
   api: RestClient,
@@ -83,8 +86,8 @@ export async function withoutOutdated(
 }
 
 /**
- * Reads the settings from the last release, because `compose down` deletes the settings Secret. The releases stay as
- * long as the project has data, which may need a saved password.
+ * Reads the settings from the last release, because `compose down` deletes the settings Secret. Releases are kept as
+ * long as the project has data, so a database's saved password can still be recovered.
  */
 async function settingsOfLastRelease(api: RestClient, project: ProjectName): Promise<SavedSettings | undefined> {
   const id = { type: "compose", ...project } as const;

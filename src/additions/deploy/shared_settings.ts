@@ -10,14 +10,14 @@ import { type SavedSettings, settingsIn, settingsPath, settingsSecret, withoutOu
 
 interface DeployedSettings extends DomainOptions {
   readonly profiles?: readonly string[] | undefined;
-  /** Null saves no variables, and removes the earlier ones. */
+  /** The variables to save. Null removes all saved variables. */
   readonly variables?: Readonly<Record<string, string>> | null | undefined;
 }
 
 /**
- * Adds the settings Secret to a project's bundle. A Compose project without a domain gets the Secret only if it already
- * exists, so that `wherry compose up` takes its variables from .env. Nothing is added for a user who may not read
- * Secrets.
+ * Adds the settings Secret to the objects that a deploy applies. For a Compose project without a domain, an existing
+ * Secret is updated, but no new Secret is created. This lets `wherry compose up` keep reading variables from .env.
+ * Nothing is added if the user may not read Secrets.
  */
 export async function withSettings(
   api: RestClient,
@@ -42,7 +42,8 @@ export async function withSettings(
 function settingsOf(request: DeployedSettings, read: ReadResult, earlier: SavedSettings | undefined): SavedSettings {
   const { host, port, tls, variables, profiles = [] } = request;
   const isDockerfileApp = read.isDockerfileApp === true;
-  // A variable that the Compose files no longer use may be the password for a removed service's volume.
+  // Keep saved variables that the Compose files no longer use, because they may include the password for a removed
+  // service's data.
   const unused = Object.entries(earlier?.variables ?? {}).filter(
     ([name]) => !isDockerfileApp && !read.variables.some((variable) => variable.name === name),
   );

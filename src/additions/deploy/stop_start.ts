@@ -17,8 +17,8 @@ import type { ProjectRequest, StartRequest } from "./route/protocol.ts";
 
 export interface RunOptions {
   /**
-   * True if this runs as part of `compose up`, which may take over the project's lock from another deploy. Otherwise,
-   * only a stop may take over the lock.
+   * True if the request is part of `compose up`. Only such requests and stop requests may take the project's lock away
+   * from a running deploy.
    */
   readonly isDeploy?: boolean | undefined;
   /** Called before the first change. Returns image overrides, by container name. */

@@ -33,8 +33,8 @@ export async function waitForObject(
 }
 
 /**
- * Yields each state of the object until `signal` is aborted. If a server that has responded once becomes unreachable,
- * for example during a restart or a failover, the request is retried every second.
+ * Yields each state of the object until `signal` is aborted. Connection errors are retried every second, to survive a
+ * restart or a failover. If the very first request cannot connect, the error is thrown instead.
  */
 async function* statesOf(
   context: WaitContext,
@@ -49,8 +49,8 @@ async function* statesOf(
       hasReachedServer = true;
       yield object;
       if (signal.aborted) return;
-      // A missing object has no resourceVersion. A watch without one starts with the current state, so it also reports
-      // an object that was created after the read above.
+      // If the object does not exist, watch without a resourceVersion. Such a watch starts with the current state, so
+      // it cannot miss an object that was created since the read above.
       const resourceVersion = object?.metadata?.resourceVersion;
       const request = {
         method: "GET",
@@ -69,7 +69,10 @@ async function* statesOf(
   } while (!signal.aborted);
 }
 
-/** Waits until the object with this UID is gone. Throws after `timeoutMs`. */
+/**
+ * Waits until the object with this UID is gone. An empty `uid` matches any object with the target's name. Throws after
+ * `timeoutMs`.
+ */
 export async function waitForDeletion(
   context: WaitContext,
   target: Target,

@@ -36,5 +36,8 @@ export const hasCondition = (object: AnyObject | undefined, type: string): boole
 export const hasJobFailed = (job: AnyObject | undefined): boolean => hasCondition(job, "Failed");
 export const isPodReady = (pod: AnyObject): boolean => hasCondition(pod, "Ready");
 
-/** How long pods must stay ready after a deploy, because a container without a probe is ready between two crashes. */
+/**
+ * How long pods must stay ready for a deploy to count as successful. The wait is needed because a crash-looping
+ * container without a probe is briefly ready between crashes.
+ */
 export const stableMs = 5000;

@@ -267,6 +267,7 @@ const cases: readonly (readonly [name: string, given: object, state: HealthState
   ["a good run after a failed one", { ...cronJob, jobs: [job("Failed", 50), job("Complete", 5)] }, "completed"],
 ];
 
+// Findings are what `wherry doctor` reports. The diagnosis is what `wherry why` reports.
 describe("the findings and the diagnosis agree about an app's health", () => {
   for (const [name, overrides, state, cause] of cases)
     test(name, () => {

@@ -41,6 +41,7 @@ export interface HealthInput extends Reachability {
 export interface Health {
   readonly state: HealthState;
   readonly ready: number;
+  /** The desired number of ready pods. */
   readonly wanted: number;
   /**
    * Why the app is degraded, down or failed. The text never quotes logs, probe output or configuration, which may
@@ -68,6 +69,8 @@ export function appHealth(input: HealthInput): Health {
     isBatch || replicas === undefined
       ? Math.max(active.length, kind === "Pod" && input.pods.some(hasFailed) ? 1 : 0)
       : Math.max(0, replicas - finished);
+  // Whether a failed pod can be ignored. For a batch app, a later Job must have succeeded. For other apps, enough pods
+  // must be ready and the failure must not be recent, unless no pods are wanted.
   const isSuperseded = (pod: Observed<Pod>) =>
     isBatch
       ? lastJob !== undefined && lastJob.failure === undefined && createdAtMs(pod) <= lastJob.endedMs
@@ -112,8 +115,7 @@ export function appHealth(input: HealthInput): Health {
     isWithinGrace(input.createdAt, nowMs) ||
     input.pods.some(({ metadata }) => isWithinGrace(metadata.deletionTimestamp, nowMs));
   const hasPodProblem = cause !== undefined || (active.length < wanted && !awaitsPods && unhealthy.length === 0);
-  // A pod that a custom controller owns may have sibling pods that still serve, so its failure counts as degraded, not
-  // down.
+  // A failing pod of an operator counts as degraded, not down, because the operator's other pods may still be serving.
   const isOperatorPod =
     kind === "Pod" && input.pods.some(({ metadata }) => metadata.ownerReferences?.some(isController));
   const isRunning = ({ status }: Observed<Pod>) => status.containerStatuses?.every(({ state }) => state?.running);
@@ -127,7 +129,10 @@ export function appHealth(input: HealthInput): Health {
   return healthOf(ready < wanted || unhealthy.length > 0 || problems.length > 0 ? "starting" : "healthy");
 }
 
-/** Omits the number of ready pods if the previous version's pods make up that number while a new pod fails. */
+/**
+ * Returns a text such as "1 of 2 pods ready". During a rollout, the old pods may all be ready while a new pod fails. "2
+ * of 2" would be misleading then, so the text reports the failing pod instead.
+ */
 export function readinessText(health: Pick<Health, "ready" | "wanted" | "rollout" | "failingPods">): string {
   const { ready, wanted, rollout, failingPods } = health;
   const countsOldPods = rollout !== undefined && ready >= wanted && failingPods.length > 0;
@@ -182,8 +187,8 @@ function podProblem(pod: Observed<Pod>): string {
 const firstPodGraceMs = 60_000;
 
 /**
- * Whether the Job should have a pod but has none. This detects pods that the API server rejects, which no Job condition
- * reports.
+ * Whether the Job should have a pod but has none. This happens if the API server rejects the Job's pods, and no Job
+ * condition reports that.
  */
 function hasNoPodYet({ spec, status }: Observed<Job>): boolean {
   const expectsNoPods = spec.suspend === true || spec.parallelism === 0 || spec.managedBy !== undefined;

@@ -1,6 +1,6 @@
 /**
- * Groups each workload with its pods, Services and Ingresses into an app, and determines its health. The functions here
- * are pure.
+ * Builds the list of apps and determines their health. An app is a workload with its pods, Services and Ingresses. The
+ * functions here are pure.
  */
 import type { DaemonSet } from "../../kinds/apps/daemon_set.ts";
 import type { Deployment } from "../../kinds/apps/deployment.ts";
@@ -75,7 +75,8 @@ const byNamespace = <T extends { readonly metadata: Metadata }>(all: readonly T[
   Map.groupBy(all, ({ metadata }) => metadata.namespace ?? "default");
 
 /**
- * Returns all apps, sorted by namespace and name. An object that a workload controls is part of that workload's app.
+ * Returns all apps, sorted by namespace and name. A dependent object, such as a Deployment's ReplicaSet, belongs to its
+ * owner's app.
  */
 export function clusterApps(objects: ClusterObjects, nowMs: number, checks: RouteChecks = {}): ClusterApp[] {
   const dependents = [...objects.replicaSets, ...objects.jobs];
@@ -171,7 +172,7 @@ function workloadsOf(objects: ClusterObjects): Workload[] {
       replicas: 0,
     })),
     ...objects.jobs.map(({ metadata, spec }) => ({ kind: "Job", metadata, template: spec.template })),
-    // Skip the temporary pods that only pre-pull an image, because the deploy that created them reports their failures.
+    // Skip the temporary pods that pre-pull images during a deploy. Their failures appear in the deploy's own output.
     ...objects.pods
       .filter(({ metadata }) => metadata.labels?.[imagePullLabel] === undefined)
       .map(({ metadata, spec }) => ({ kind: "Pod", metadata, template: { metadata, spec } })),

@@ -18,8 +18,8 @@ export type ProbeCache = Map<string, { readonly atMs: number; readonly isClosed:
 const cacheTtlMs = 60_000;
 const concurrentServices = 16;
 /**
- * The time budget for all probes. No probe starts after it is used up, so that a large cluster does not delay the
- * result.
+ * The time budget for all probes, so that a large cluster does not delay the result. When the time is up, the remaining
+ * Services are skipped.
  */
 const budgetMs = 10_000;
 

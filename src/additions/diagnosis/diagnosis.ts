@@ -2,12 +2,17 @@ import type { LastLogLines } from "./observation.ts";
 
 /** Why an application, a pod or a node is failing, and how to fix it. */
 export interface Diagnosis {
+  /** The diagnosed object, such as "deployment/web". */
   readonly subject: string;
   readonly namespace: string | undefined;
   /** A summary such as "0 of 2 pods ready". */
   readonly state: string;
+  /** True if no problem was found. Unlike `health`, this is also set for a node or a deleted object. */
   readonly healthy: boolean;
-  /** The same state that `status`, `doctor` and the console report. Absent for a node or a deleted object. */
+  /**
+   * The app's health, as `wherry status`, `wherry doctor` and the console report it. Absent for a node or a deleted
+   * object.
+   */
   readonly health?: HealthState | undefined;
   /** The root cause is first. Later causes may be its consequences. */
   readonly causes: readonly Cause[];
@@ -24,6 +29,16 @@ export interface Diagnosis {
  */
 export type HealthState = "healthy" | "starting" | "degraded" | "down" | "failed" | "completed" | "stopped";
 
+/**
+ * The stable ID of a cause. These IDs need explaining:
+ * - VolumeHeld: a move, restore or rollback has locked the volume.
+ * - VolumeFrozen: the pods of a replicated volume are paused during a failover or a loss of quorum.
+ * - RegistryAway: the image registry is unreachable or failing.
+ * - RouteRefused: the cluster rejected an Ingress's rules.
+ * - RouteClosed: an Ingress returns 503 because its access control cannot be enforced.
+ * - SourceWaits: a commit waits for approval. All Source IDs refer to the Git repository that the app is deployed from.
+ * - Gone: the object was deleted.
+ */
 export type CauseId =
   | "NodeLost"
   | "PodStuckOnLostNode"

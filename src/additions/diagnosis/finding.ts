@@ -1,8 +1,10 @@
 import type { FindingId } from "./findings/finding_catalog.ts";
 
 /**
- * "high" means data loss or an outage, now or soon. "medium" means that one more failure would cause that. "low" is
- * informational.
+ * How serious a finding is.
+ * - "high": data loss or an outage has happened or is imminent.
+ * - "medium": one more failure would cause data loss or an outage.
+ * - "low": informational.
  */
 export type Severity = "high" | "medium" | "low";
 
@@ -12,7 +14,10 @@ export const severities: readonly Severity[] = ["high", "medium", "low"];
 export interface Finding {
   /** A stable ID that scripts can match, such as "DiskFull". */
   readonly id: FindingId;
-  /** The affected object, such as "n2" or "shop/web". Set if the same finding can apply to several objects. */
+  /**
+   * The name of the affected object, such as the node "n2" or the app "shop/web". It distinguishes findings that have
+   * the same `id`.
+   */
   readonly about?: string;
   readonly severity: Severity;
   /** A description of the problem. */
@@ -21,6 +26,9 @@ export interface Finding {
   readonly risk: string;
   /** A command that fixes the problem or helps to investigate it. */
   readonly command: string;
-  /** True if running the command on this host fixes the problem and deletes nothing that may be needed. */
+  /**
+   * Whether `wherry doctor --fix` may run `command`. True only if the command works on this host, fixes the problem and
+   * deletes no useful data.
+   */
   readonly autoFixable: boolean;
 }

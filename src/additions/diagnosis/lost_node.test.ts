@@ -152,6 +152,8 @@ test("the remedy for a lost volume restores from its last good backup", () => {
 
 test("the remedy for a replicated volume on a lost node depends on whether a copy exists", () => {
   const spec = { claimRef: volume().spec.claimRef, csi: { driver: "replicated.wherry.io" } };
+  // The holder is the node with the writable data, and the standby receives copies. `armed` means that automatic
+  // failover is enabled.
   const record = { sequence: 1, epoch: 1, holder: "n2", standby: "n1", since: atMinute(0), armed: false };
   const inState = (state: object) =>
     diagnoseCluster({
@@ -174,6 +176,7 @@ test("the remedy for a replicated volume on a lost node depends on whether a cop
 });
 
 test("a volume locked by a move is diagnosed immediately, and becomes a finding after ten minutes", () => {
+  // A hold is a lock on a volume. `finish` and `cancel` are the commands that complete or abort the move.
   const hold = {
     operation: "move",
     reason: "it is moving",

@@ -20,7 +20,7 @@ export interface Observation {
   /** The diagnosed workload, or the workload that owns the diagnosed pod. */
   readonly workload: WorkloadView | undefined;
   readonly pods: readonly Observed<Pod>[];
-  /** The namespace's events. For a node, the events about that node. */
+  /** The events in the subject's namespace. If the subject is a node, these are the events about that node. */
   readonly events: readonly Observed<Event>[];
   /**
    * Events from Wherry's history of recent days, including events of deleted objects. Empty if no history is available.
@@ -40,7 +40,7 @@ export interface Observation {
   readonly claims: readonly Observed<PersistentVolumeClaim>[];
   readonly volumes?: readonly Observed<PersistentVolume>[];
   readonly storageClasses: readonly Observed<StorageClass>[];
-  /** The ConfigMaps and Secrets that the pods reference and that exist. */
+  /** The ConfigMaps and Secrets that the pods reference. Missing objects are omitted. */
   readonly configObjects: readonly ConfigObject[];
   /** The last log lines of terminated containers. */
   readonly lastLogLines: readonly LastLogLines[];
@@ -55,7 +55,7 @@ export interface Observation {
 /** The object to diagnose. */
 export interface Subject {
   readonly kind: string;
-  /** The resource name in commands, such as "deployment" or "pod". */
+  /** The resource type as written on the command line, such as "deployment" or "pod". */
   readonly typeName: string;
   readonly name: string;
   /** Undefined for a node. */
@@ -90,7 +90,8 @@ export interface Revision {
   readonly number: number;
   readonly atMs: number;
   /**
-   * True for a rollback. A rollback reuses an older revision and its creation time, so `atMs` is only a lower bound.
+   * True if `atMs` is only a lower bound. This can happen after a rollback, which reuses an older revision together
+   * with its creation time.
    */
   readonly isTimeUnknown?: boolean;
   readonly template: DeepReadonly<PodSpec>;

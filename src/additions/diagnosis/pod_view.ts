@@ -18,8 +18,8 @@ export function isDone({ status, metadata }: Observed<Pod>): boolean {
 }
 
 /**
- * True if the pod ran to completion, rather than being deleted, evicted or shut down. In a Deployment, this happens
- * only for a Compose service that is not restarted after it succeeds.
+ * True if the pod succeeded on its own, and was not deleted, evicted or shut down. Unlike in upstream Kubernetes, a
+ * Deployment's pod can do this too, if it runs a one-shot Compose service.
  */
 export function hasFinished({ status, metadata }: Observed<Pod>): boolean {
   const isDisrupted = status.conditions?.some((one) => one.type === "DisruptionTarget" && one.status === "True");

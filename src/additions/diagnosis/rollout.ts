@@ -20,7 +20,10 @@ const failureGraceMs = 15_000;
 const stallTimeoutMs = 120_000;
 const progressing: RolloutStatus = { state: "progressing", reason: "its pods are being replaced" };
 
-/** The state of the workload's rollout. Undefined if it is complete, or if objects of this kind have no rollout. */
+/**
+ * Returns the state of the workload's rollout. The state "held" means that the rollout waits on purpose. Returns
+ * undefined if the rollout is complete, or if this kind has no rollouts.
+ */
 export function rolloutOf(
   kind: string,
   object: object,
@@ -42,8 +45,8 @@ function deploymentRollout({ spec, status }: Observed<Deployment>, nowMs: number
   const { replicas = 0, updatedReplicas = 0, conditions = [] } = status;
   if (updatedReplicas >= (spec.replicas ?? 1) && replicas <= updatedReplicas) return undefined;
   if (spec.paused === true) return { state: "held", reason: "its rollout is paused" };
-  // A rollout can be complete with fewer replicas than desired, because the finished pod of a one-shot Compose service
-  // is neither counted nor replaced.
+  // Trust the controller's condition even if there are fewer replicas than desired. This happens with a one-shot
+  // Compose service, whose pod exits and is not replaced.
   const isSettled = conditions.some(({ reason }) => reason === "NewReplicaSetAvailable") && replicas <= updatedReplicas;
   const failure = conditions.find(({ type, status }) => type === "ReplicaFailure" && status === "True");
   if (failure !== undefined && !isWithinGrace(failure.lastTransitionTime, nowMs, failureGraceMs)) {
@@ -63,8 +66,8 @@ function deploymentRollout({ spec, status }: Observed<Deployment>, nowMs: number
 }
 
 /**
- * Returns the rollout state of a StatefulSet or DaemonSet. These kinds have no progress deadline, so a rollout counts
- * as stalled if outdated pods remain although all pods are ready and nothing has changed recently.
+ * Returns the rollout state of a StatefulSet or DaemonSet. These kinds have no progress deadline, so a stall is
+ * inferred from three signs together: some pods are outdated, all pods are ready, and nothing has changed recently.
  */
 function statefulOrDaemonSetRollout(
   { metadata, spec, status }: Observed<StatefulSet & DaemonSet>,

@@ -18,8 +18,8 @@ export function selects({ spec }: Observed<Service>, labels: Labels | undefined)
 }
 
 /**
- * The Services that select the app. A Service with the app's name is included if it selects no pod at all, because it
- * was most likely meant for the app.
+ * Returns the Services that select the app. Also returns a Service that has the app's name but selects no pod, because
+ * its selector is probably wrong.
  */
 export function servicesOfApp(
   app: { readonly name: string; readonly labels: Labels | undefined; readonly pods: readonly Observed<Pod>[] },
@@ -63,8 +63,8 @@ export function isRouted(service: Observed<Service>, port: ServicePort, ingresse
 /** The ports of the Service that its pods are expected to listen on. */
 export function expectedPorts(service: Observed<Service>, ingresses: readonly Observed<Ingress>[]): ServicePort[] {
   const { ports = [], type = "ClusterIP" } = service.spec;
-  // A Service created from a Compose file forwards all ports. The ports it lists are only hints, and need not be in
-  // use.
+  // A Service created from a Compose file forwards all ports, and may list ports that are unused. For such a Service,
+  // expect only the ports that an Ingress routes to.
   const arePortsHints = type === "ClusterIP" && hasAllPorts(service);
   return ports.filter((port) => !arePortsHints || isRouted(service, port, ingresses));
 }

@@ -20,15 +20,20 @@ interface SourceFailure {
   readonly hazards?: readonly { readonly message: string }[] | undefined;
 }
 
+/** An object that differs between the cluster and Git. */
 interface SourceDrift {
   readonly object: SourceObject;
-  /** Set if a change in the cluster takes precedence over Git. `command` reverts that change. */
+  /**
+   * A deliberate change in the cluster that takes precedence over Git, such as stopping the app. `command` reverts the
+   * change.
+   */
   readonly override?: { readonly message: string; readonly command: string } | undefined;
 }
 
 export interface SourceView {
   readonly name: string;
   readonly state: string;
+  /** The result of posting commit statuses to the Git provider. */
   readonly commitStatus?: { readonly error?: string | undefined } | undefined;
   readonly status: {
     readonly error?: SourceFailure | undefined;

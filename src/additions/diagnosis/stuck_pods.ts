@@ -56,6 +56,7 @@ export function stuckPodFindings(state: StorageState): Finding[] {
  */
 function stuckPods(state: StorageState) {
   const { nodes, pods: allPods, volumes = [] } = state;
+  // The pods whose replicated volume has its writable data on a lost node.
   const podsOfLostVolumes = lostHolders(state).flatMap(({ pods }) => pods);
   const nodeLocalVolumes = localVolumes(volumes);
   return nodes.filter(isUnreachable).flatMap(({ metadata: { name: node } }) => {

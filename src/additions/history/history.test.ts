@@ -69,6 +69,10 @@ class HistoryFixture {
     void this.history.run(this.shutdown.signal);
   }
 
+  /**
+   * Returns the history as "MESSAGE TOTAL_COUNT" strings. An entry's `before` field counts the earlier Events that were
+   * merged into it.
+   */
   async read(sinceMs = 0) {
     const all = await this.clock.complete(
       this.history.read(sinceMs, () => true),
@@ -107,7 +111,7 @@ test("stores an event that repeats ten thousand times as a single line", async (
   for (let at = 0; at < 10_000; at++) world.record(`no answer from 10.42.0.${at % 250}`);
   await world.clock.advance(30 * hourMs);
   expect(await world.read()).toEqual(["port 9999 refused 10000", "no answer from 10.42.0.249 10000"]);
-  // A finished day is compacted into one file on the next write.
+  // Trigger another write, which compacts the previous day's files into one.
   world.record("later");
   await world.clock.advance(hourMs);
   const [first = ""] = await world.disk.list(directory);

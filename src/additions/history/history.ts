@@ -21,8 +21,8 @@ export interface HistoryOptions extends HistoryFilesOptions, Pick<Env, "clock" |
 }
 
 /**
- * How often to poll the store. This is much shorter than the Event TTL, because an Event can disappear before it
- * expires, when its namespace is deleted.
+ * How often to poll the store. The interval is much shorter than the Event TTL, because deleting a namespace removes
+ * its Events early.
  */
 const pollIntervalMs = 5 * 60_000;
 /**
@@ -91,8 +91,8 @@ export class History {
     for await (const batch of changes.events) {
       if (this.#buffer.size === 0) this.#bufferedSinceMs = clock.monotonicMs();
       for (const event of batch) addOrMergeEvent(this.#buffer, event);
-      // Write with the old revision, because not all changes have been read yet. Events that are read again are
-      // deduplicated by UID.
+      // Record the old revision for this partial write, so that the remaining changes are still read after a crash.
+      // Events that are read twice are deduplicated by UID.
       if (this.#buffer.size >= maxBuffered) await this.#write(recordedRevision);
     }
     this.#revision = changes.revision;
@@ -104,7 +104,7 @@ export class History {
     try {
       await this.#files.write([...this.#buffer.values()], revision, this.#options.clock.now());
     } catch (error) {
-      // Writes have been failing for a long time, so drop the buffer rather than run out of memory.
+      // If repeated write failures have let the buffer grow this large, drop it rather than run out of memory.
       if (this.#buffer.size >= 5 * maxBuffered) this.#buffer.clear();
       throw error;
     }

@@ -8,8 +8,8 @@ import { changeReason, lastLinesAnnotation } from "../wherry_api/cluster/event_h
 export const HistoryEvent = z.object({
   namespace: z.string(),
   /**
-   * The namespace's UID, or "" if the event belongs to a deleted namespace of the same name. Absent in entries written
-   * by older Wherry releases.
+   * The namespace's UID. It is "" if the event's namespace was deleted, so that the event is not attributed to a new
+   * namespace of the same name. Absent in entries written by older Wherry releases.
    */
   namespaceUid: z.string().optional(),
   /** The involved object's kind, such as "Pod". */
@@ -27,9 +27,9 @@ export const HistoryEvent = z.object({
   lastMs: z.number(),
   /** The UID of the newest Event object that was merged into this entry. */
   uid: z.string(),
-  /** The count of that Event object. */
+  /** The `count` field of the newest Event object. */
   count: z.number(),
-  /** The summed count of the earlier Event objects that were merged into this entry. */
+  /** The sum of the counts of the earlier Event objects. The total number of occurrences is `before + count`. */
   before: z.number(),
   /** The last log lines of a container that exited. */
   lastLines: z.array(z.string()).optional(),
@@ -73,7 +73,8 @@ export function historyEvent(event: Observed<Event>): HistoryEvent {
 
 /** Returns a key that is equal for repeats of an event, even if numbers, addresses or IDs in the message differ. */
 function deduplicationKey({ namespace, namespaceUid, kind, name, part, type, reason, message }: HistoryEvent): string {
-  // Do not normalize the events that record who changed a workload: user1 and user2 are different users.
+  // Keep the digits in events that record who changed a workload. Otherwise changes by "user1" and "user2" would be
+  // merged.
   const normalized = reason === changeReason ? message : message.replace(/[0-9a-f]{12,}|\d+/g, "#");
   return JSON.stringify([namespace, namespaceUid, kind, name, part, type, reason, normalized]);
 }

@@ -20,7 +20,7 @@ interface Segment {
   /** The times of the first and last writes that the file covers, in the format "20261219T093000Z". */
   readonly from: string;
   readonly to: string;
-  /** The store revision up to which the file is complete. */
+  /** The revision of the cluster store up to which Events had been copied when this file was written. */
   readonly revision: number;
 }
 
@@ -44,6 +44,7 @@ function segmentOf(file: string): Segment | undefined {
 }
 const fileOf = ({ from, to, revision }: Omit<Segment, "file">) => `v1-${from}-${to}-${revision}.jsonl.gz`;
 
+/** Whether `other` has already been merged into `compacted`. Only a compacted file spans a range of time. */
 const supersedes = (compacted: Segment, part: Segment) =>
   compacted.file !== part.file &&
   compacted.from <= part.from &&
@@ -53,7 +54,7 @@ const supersedes = (compacted: Segment, part: Segment) =>
 
 export class HistoryFiles {
   readonly #options: HistoryFilesOptions;
-  /** The past days that were already trimmed, so that no namespace exceeds its per-day quota. */
+  /** The past days to which the per-namespace quota has already been applied. */
   readonly #trimmedDays = new Set<string>();
 
   constructor(options: HistoryFilesOptions) {
@@ -98,8 +99,8 @@ export class HistoryFiles {
   }
 
   /**
-   * Lists the files, oldest first. Skips files that were already merged into a compacted file, which an interrupted
-   * compaction can leave behind.
+   * Lists the segment files, oldest first. An interrupted compaction can leave its input files behind, so those are
+   * skipped.
    */
   async #segments(): Promise<Segment[]> {
     const all = await this.#listSegmentFiles();
@@ -187,7 +188,7 @@ export class HistoryFiles {
     }
   }
 
-  /** Deletes expired files, and the oldest files that exceed the size limit. */
+  /** Deletes expired files. Also deletes the oldest files until the total size is within the limit. */
   async #deleteOldFiles(nowMs: number): Promise<void> {
     const { disk, directory, maxDays, maxBytes } = this.#options;
     const cutoff = formatTimestamp(nowMs - maxDays * dayMs);

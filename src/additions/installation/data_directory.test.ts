@@ -3,6 +3,7 @@ import { trashIndexName } from "../volumes/trash/node_trash.ts";
 import { describeUnrecognizedEntries, ownEntriesIn, protectExistingEntries } from "./data_directory.ts";
 import { diskWith } from "./disk.test_support.ts";
 
+/** Returns a disk that has the space-separated `paths` in its data directory. */
 const diskOf = (paths: string, dataDir = "/srv/d") =>
   diskWith(Object.fromEntries(paths.split(" ").map((path) => [`${dataDir}/${path}`, "{}"])));
 

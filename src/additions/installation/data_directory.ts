@@ -39,7 +39,10 @@ const wherryEntryNames = [
   "frozen-containers.json",
   "witness",
 ];
-/** Copies of the store that a restore or a recovery leaves. They contain the cluster's objects too. */
+/**
+ * Matches the copies of the store that a restore or recovery leaves behind. Uninstall removes them, because they
+ * contain the cluster's objects.
+ */
 const storeCopyPattern = /^store\.(restoring|recovering|damaged-\d+)$/;
 
 /**
@@ -55,14 +58,14 @@ const wherryFilePatterns: Readonly<Record<string, RegExp>> = {
 };
 
 /**
- * The name of the file that lists the paths that uninstall must keep. These paths have names that Wherry uses, but
- * existed before the node's first start. Uninstall does not remove this file.
+ * The name of the keep file, which lists paths that uninstall must not remove. These paths existed before the node's
+ * first start, and only happen to have names that Wherry uses. Uninstall also leaves the keep file itself.
  */
 export const keepFile = ".wherry-keep";
 
 /**
- * Groups of paths that identify a data directory. Single names such as `store` and `pki` are too common, but only a
- * node creates all the paths in a group.
+ * A directory is recognized as a data directory if it contains all paths of any one group. Names such as `store` and
+ * `pki` are too common to count on their own.
  */
 const identifyingPathGroups = [
   ["cluster-uid"],
@@ -75,6 +78,7 @@ const identifyingPathGroups = [
   ["upgrade/backups/passphrase"],
   ["proxy/ports.json", "proxy/state.json", "kubelet"],
 ];
+/** Matches the files in pki/ that a node writes while it joins a cluster. */
 const joinKeyPattern = /^(peer\.(key|crt)|node\.key|ca\.sha256)$/;
 /**
  * The entries that uninstall removes last, in this order, so that the directory is still recognized after an
@@ -93,12 +97,13 @@ async function isDataDirectory(disk: DiskReader, dataDir: string, entries: reado
   if ((await readRecord(disk, dataDir).catch(() => undefined))?.role !== undefined) return true;
   const exists = (path: string) => disk.exists(`${dataDir}/${path}`).catch(() => false);
   for (const paths of identifyingPathGroups) if ((await Promise.all(paths.map(exists))).every(Boolean)) return true;
-  // An earlier release's uninstall leaves the copies of the store, and the store itself if it is interrupted.
+  // Recognize a leftover store by its files. Older releases did not remove store copies on uninstall, and an
+  // interrupted uninstall could leave the store itself.
   for (const store of entries.filter((name) => name === "store" || storeCopyPattern.test(name))) {
     const segments = await disk.list(`${dataDir}/${store}/wal`).catch(() => []);
     if (segments.some((name) => /^\d{12}\.wal$/.test(name)) && (await exists(`${store}/snapshot`))) return true;
   }
-  // After a failed join, an earlier release leaves nothing but the node's keys.
+  // Recognize a directory that contains only the node's keys, which older releases left behind after a failed join.
   const keys = await disk.list(`${dataDir}/pki`).catch(() => []);
   return (
     keys.length > 0 &&
@@ -143,7 +148,7 @@ export async function keptEntriesIn(disk: DiskReader, dataDir: string): Promise<
   return (await keptPathsIn(disk, dataDir)).filter(isWherryEntryName);
 }
 
-/** The relative paths that uninstall removes, in order. Empty if the directory has never had a node. */
+/** The relative paths that uninstall removes, in order. Empty if `dataDir` is not recognized as a data directory. */
 export async function ownEntriesIn(disk: DiskReader, dataDir: string): Promise<string[]> {
   const entries = await entriesWithWherryNames(disk, dataDir);
   if (entries.length === 0 || !(await isDataDirectory(disk, dataDir, entries))) return [];

@@ -5,7 +5,7 @@ import { nodeService, readPointer, readService, type ServiceKind, type Settings 
 
 export const defaultDockerHost = "unix:///var/run/docker.sock";
 
-/** The access to this host that `findLocalNode` needs. `CliEnv` satisfies this interface. */
+/** The host's disk and environment, as used by `findLocalNode`. `CliEnv` satisfies this interface. */
 export interface LocalHost {
   readonly disk: DiskReader;
   readonly environment: Readonly<Record<string, string | undefined>>;
@@ -19,6 +19,7 @@ export interface InstalledNode {
   readonly dockerHost: string;
   /** The node's settings by flag name, such as `settings["write-kubeconfig"]`. A setting at its default is absent. */
   readonly settings: Settings;
+  /** The contents of installation.json, in which the node records its role and settings when it starts. */
   readonly record: InstallationRecord | undefined;
   /** Whether the host's systemd service runs this node. */
   readonly isService: boolean;
@@ -53,8 +54,8 @@ export async function findLocalNode(
     flags.dockerHost ??
     (environment.WHERRY_DOCKER_HOST ||
       settings["docker-host"] ||
-      // The shell's DOCKER_HOST applies only if no node is recorded. A recorded node without a docker-host setting uses
-      // the default.
+      // Use the shell's DOCKER_HOST only if installation.json describes no node. An installed node without a
+      // docker-host setting uses the default socket.
       (record?.role === undefined && environment.DOCKER_HOST) ||
       defaultDockerHost);
   return { dataDir, dockerHost, settings, record, isService };

@@ -7,9 +7,12 @@ export const recordFile = "installation.json";
 
 const EarlierVersion = z.looseObject({
   version: z.string(),
-  /** The version that replaced this one. Absent if an earlier release did not record it. */
+  /** The version that the node was upgraded to. Absent in entries that older releases wrote. */
   replacedBy: z.string().optional(),
-  /** The path of the saved executable. Only the newest entry has this field, and a rollback clears it. */
+  /**
+   * The path of this version's executable, saved for a rollback. Only the newest entry has this field, and a rollback
+   * clears it.
+   */
   executable: z.string().optional(),
   /** The cluster backup taken before the upgrade. The node that took it keeps only the last three such backups. */
   backup: z.object({ node: z.string(), path: z.string(), passphraseFile: z.string() }).optional(),
@@ -17,8 +20,8 @@ const EarlierVersion = z.looseObject({
 export type EarlierVersion = z.infer<typeof EarlierVersion>;
 
 /**
- * The schema is loose, so that after a rollback, an older release preserves a newer release's fields when it rewrites
- * the record.
+ * The schema allows unknown fields. After a rollback, the older release can then rewrite the record without losing the
+ * newer release's fields.
  */
 const InstallationRecord = z.looseObject({
   role: z.enum(["server", "agent", "witness"]).optional(),
@@ -26,9 +29,9 @@ const InstallationRecord = z.looseObject({
   executable: z.string().optional(),
   /** The version that was used for the last start. */
   version: z.string().optional(),
-  /** The settings that the last start was given, by flag name, without tokens and one-time settings. */
+  /** The settings that the node was last started with, by flag name. Tokens and one-time settings are omitted. */
   settings: z.record(z.string(), z.string()).default({}),
-  /** The files outside the data directory that start and configure this node. */
+  /** The node's files outside the data directory, such as its systemd unit and environment file. */
   files: z.array(z.string()).default([]),
   /** True if the node was first started from a shell, and its flags have not yet been saved for the systemd service. */
   isSetupPending: z.boolean().optional(),

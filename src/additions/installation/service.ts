@@ -9,7 +9,7 @@ export interface ServiceKind {
   readonly command: string;
   readonly defaultDataDir: string;
   readonly environmentFile: string;
-  /** The path of the pointer file, which contains the path of this service's data directory. */
+  /** The location of the pointer file, a one-line file that records which data directory this service uses. */
   readonly pointerFile: string;
 }
 
@@ -33,14 +33,14 @@ export type Settings = Readonly<Record<string, string>>;
 
 export interface Service {
   readonly executable: string;
-  /** The unit, its drop-ins and the environment files that exist. */
+  /** The paths of the unit file, its drop-ins and its environment files. Missing files are omitted. */
   readonly files: readonly string[];
-  /** The paths that EnvironmentFile names, whether they exist or not. */
+  /** The paths from all EnvironmentFile directives, including those of missing files. */
   readonly environmentFiles: readonly string[];
   readonly environment: Readonly<Record<string, string>>;
   /** The settings from ExecStart and the environment variables, by flag name. They are not validated. */
   readonly explicitSettings: Settings;
-  /** The settings from ExecStart and the environment variables, merged over the settings in the configuration file. */
+  /** The effective settings: those in the configuration file, overridden by `explicitSettings`. */
   readonly settings: Settings;
 }
 
@@ -61,7 +61,8 @@ export async function readService(disk: DiskReader, kind: ServiceKind): Promise<
   const files = await unitFiles(disk, kind.unit);
   const directives: [string, string][] = [];
   for (const path of files) directives.push(...serviceDirectives((await readText(disk, path)) ?? ""));
-  // An empty assignment resets the list.
+  // Returns all values of a directive. As in systemd, an empty assignment such as "ExecStart=" discards the earlier
+  // values.
   const valuesOf = (name: string) => {
     const values = directives.filter(([key]) => key === name).map(([, value]) => value);
     return values.slice(values.lastIndexOf("") + 1);
@@ -141,7 +142,7 @@ async function settingsInFile(disk: DiskReader, path: string | undefined): Promi
   const text = path?.startsWith("/") ? await readText(disk, path) : undefined;
   if (text === undefined) return {};
   const { parseDocument } = await import("yaml");
-  // The node reports a malformed file when it starts. Other commands use what is readable.
+  // Ignore syntax errors, and use whatever can be parsed. The node itself reports a malformed file when it starts.
   const content: unknown = parseDocument(text).toJS();
   if (typeof content !== "object" || content === null) return {};
   return Object.fromEntries(Object.entries(content).map(([name, value]) => [name, settingText(value)]));

@@ -32,8 +32,9 @@ export function isInService(cgroups: string, { unit }: ServiceKind): boolean {
 }
 
 /**
- * Returns the reason why the service must not create a new cluster in `dataDir`. Returns undefined if it may create
- * one, or if the directory already contains a node.
+ * Stops the service from creating a new cluster by accident, for example if the data disk is not mounted. Returns an
+ * error message if the service must not start. Returns undefined if `dataDir` already contains a node, or if creating a
+ * cluster is safe.
  */
 export async function whyNoNewCluster(disk: DiskReader, dataDir: string): Promise<string | undefined> {
   if (await containsNode(disk, dataDir)) return undefined;
@@ -68,8 +69,9 @@ export async function saveSettings(disk: Disk, { environmentFile }: ServiceKind,
 }
 
 /**
- * Takes a removed node's settings out of the environment file, so that the host's next node does not inherit its role.
- * Secrets are deleted, and other settings become comments. The settings named in `keptSettings` stay in force.
+ * Disables an uninstalled node's settings in the environment file, so that a later installation does not inherit them.
+ * Lines with secrets are deleted, and other settings are commented out, except for `keptSettings`. The whole file is
+ * deleted if Wherry created it and nothing would remain.
  */
 export async function retireSettings(
   disk: Disk,

@@ -28,7 +28,10 @@ export function splitArguments(value: string): string[] {
   );
 }
 
-/** Substitutes variables in ExecStart: `$NAME` as a whole argument is split at white space, and `${NAME}` is not. */
+/**
+ * Substitutes variables in ExecStart. An argument that is exactly `$NAME` can expand to several arguments, because its
+ * value is split at white space. The value of `${NAME}` is never split.
+ */
 export function expandArguments(args: readonly string[], environment: Readonly<Record<string, string>>): string[] {
   return args.flatMap((argument) =>
     /^\$\w+$/.test(argument)

@@ -13,8 +13,8 @@ export const itemStatusObject = { namespace: "kube-system", name: "wherry-backup
 export const itemStatusKey = "items.json";
 
 /**
- * The backup statuses by item ID. Each status includes the item's display title, because the titles of local images
- * cannot be looked up outside a backup.
+ * The backup statuses by item ID. Each status also stores the item's display title, because local images are listed
+ * only while a backup runs, and reports need their titles afterwards.
  */
 export const ItemStatuses = z.record(z.string(), z.object({ ...VolumeBackupStatus.shape, title: z.string() }));
 export type ItemStatuses = z.infer<typeof ItemStatuses>;

@@ -12,7 +12,10 @@ export interface PlannedDeletion {
   readonly target: DataCopy;
   /** The other copies of the same data that are known to exist afterwards. */
   readonly remainingCopies: readonly DataCopy[];
-  /** The data that replaces the target. `isDerivedFromTarget` is false if its ancestry is unknown. */
+  /**
+   * The data that replaces the target. `isDerivedFromTarget` is true only if this data is known to be a later version
+   * of the target.
+   */
   readonly replacement?: (DataCopy & { readonly isDerivedFromTarget: boolean }) | undefined;
   /**
    * True if a user explicitly requested the deletion of this data, by deleting its PersistentVolumeClaim or purging it.
@@ -27,8 +30,8 @@ export function whyKeep({ target, remainingCopies, replacement, isReleased }: Pl
   if (isReleased === true) return undefined;
   if (replacement !== undefined && !replacement.isDerivedFromTarget)
     return target.timeMs > replacement.timeMs ? "newer-than-replacement" : "not-an-ancestor";
-  // A good replacement that derives from the target supersedes it. Timestamps are not compared, because the nodes'
-  // clocks may differ.
+  // Here, any replacement is a later version of the target, so a good replacement makes the target redundant.
+  // Timestamps are not compared, because the nodes' clocks may differ.
   if (replacement?.isGood === true) return undefined;
   // A good target is superseded only by a good copy that is at least as new. A damaged target is superseded by any good
   // copy, or by a damaged copy that is at least as new.

@@ -1,4 +1,7 @@
-/** Inventory items for host paths: the directories and files on a node that workloads write to. */
+/**
+ * Lists the hostPath volumes that workloads write to, as items of the backup inventory. A host path of a Compose
+ * service is called a bind mount, and is backed up by default. Other host paths are backed up only on request.
+ */
 import type { Namespace } from "../../kinds/core/namespace.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { exactPattern, isBelow, isSystemPath } from "../wherry_api/storage/host_paths.ts";
@@ -31,8 +34,9 @@ interface Mount {
 }
 
 /**
- * Whether Pod Security admission allows the workload's host paths. Admission checks only pods, not pod templates.
- * Without this check, a user could write a template that makes backups and restores access any directory as root.
+ * Whether Pod Security admission would allow the workload to mount host paths. An existing pod has already passed
+ * admission, but a pod template has not. Without this check, a user could write a template that makes backups and
+ * restores access any directory as root.
  */
 function mayMountHostPaths({ pod, namespace }: Workload, namespaces: readonly Observed<Namespace>[]): boolean {
   if (pod !== undefined) return true;
@@ -57,8 +61,8 @@ export function writableMounts(workload: Workload): Mount[] {
 
 function idOf({ workload: { namespace, service, spec, node }, path }: Mount): string {
   if (service === undefined) return `host-path/${namespace}${path}${node === undefined ? "" : `@${node}`}`;
-  // If a Compose service is pinned to one node, its ID omits the node name, so that the ID stays the same after a
-  // restore on a different node.
+  // If a Compose service is pinned to one node, the item's ID omits the node name, so that the ID stays the same after
+  // a restore on a different node.
   const suffix = pinnedNodeOf(spec) !== undefined || node === undefined ? "" : `@${node}`;
   return `bind-mount/${namespace}/${service.project}${path}${suffix}`;
 }
@@ -103,13 +107,15 @@ function nestedExcludePatterns(outer: UngroupedItem, items: readonly UngroupedIt
     .map(({ path = "" }) => exactPattern(path.slice((outer.path ?? "").length + 1)));
 }
 
-/** Returns a message for each entry in the workload's mount annotations that matches no mount. */
+/**
+ * Validates the workload's include and skip annotations. Returns an error message for each entry that matches no mount.
+ */
 export function mountAnnotationProblems(workload: Workload): string[] {
   const { namespace, name, annotations, spec } = workload;
   const writableNames = writableMounts(workload).flatMap(({ names }) => names);
   const mounts = [...spec.containers, ...(spec.initContainers ?? [])].flatMap(({ volumeMounts = [] }) => volumeMounts);
-  // Accept redundant entries: including a PVC, which is saved anyway, or skipping a read-only mount, which is never
-  // saved.
+  // Two kinds of entries have no effect but are not errors: a PVC in the include list, and a read-only host path in the
+  // skip list. This function returns the names of either the host paths (`true`) or the PVCs (`false`).
   const volumeNamesOf = (isHostPath: boolean) =>
     (spec.volumes ?? [])
       .filter(({ hostPath, persistentVolumeClaim }) => (isHostPath ? hostPath : persistentVolumeClaim) !== undefined)

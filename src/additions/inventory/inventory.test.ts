@@ -44,6 +44,7 @@ test("only the claim named in a volume's claimRef owns the volume", () => {
 });
 
 test("the ID of a volume for an image's VOLUME path does not depend on generated names", () => {
+  // `slot` is the generated ID of a Compose service's replica.
   const idOf = (slot: string) => {
     const record = {
       namespace: "shop",

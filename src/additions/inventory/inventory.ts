@@ -18,8 +18,8 @@ export interface LocalImageOnNode {
 export interface InventoryInput extends WorkloadObjects {
   readonly volumes?: readonly Observed<PersistentVolume>[] | undefined;
   /**
-   * Needed for the Pod Security check. If a workload has no pod and its namespace is not listed, its host paths are
-   * omitted.
+   * The namespaces, used to check whether Pod Security allows a pod template's host paths. If a template's namespace is
+   * missing here, its host paths are omitted.
    */
   readonly namespaces?: readonly Observed<Namespace>[] | undefined;
   readonly localImages?: readonly LocalImageOnNode[] | undefined;
@@ -77,7 +77,8 @@ function assignGroups(items: readonly UngroupedItem[]): Item[] {
     const [low = first, high = first] = [rootOf(first), rootOf(second)].sort();
     if (low !== high) parents.set(high, low);
   };
-  // Do not group by Docker's socket, log directories or file servers, because unrelated workloads share them.
+  // Leave items such as Docker's socket, log directories and NFS volumes out of the grouping. They are often shared,
+  // and would merge unrelated workloads into one group.
   const groupableItems = items.filter(
     ({ coverage }) => !["system", "on-request", "unsupported"].includes(coverage.action),
   );
@@ -102,7 +103,7 @@ function assignGroups(items: readonly UngroupedItem[]): Item[] {
  * they are sorted by name, and all but the first get an ID suffix: #1, #2 and so on.
  */
 function dumpItems(input: InventoryInput): UngroupedItem[] {
-  // Ignore terminating pods. The controller's template represents the workload instead.
+  // Ignore terminating pods. If that leaves a controller without pods, `workloadsOf` uses its pod template.
   const pods = input.pods?.filter(({ metadata }) => metadata.deletionTimestamp === undefined);
   const workloadsWithDump = workloadsOf({ ...input, pods }).filter(
     ({ annotations }) => annotations[dumpAnnotation] !== undefined,
@@ -135,7 +136,7 @@ function dumpCoverage({ pod, isIdle }: Workload): Coverage {
 }
 
 /**
- * Returns one item per distinct image. If several nodes have the image, the item names the first node. If different
+ * Returns one item per distinct image. If several nodes have the image, the first of them is used. If different
  * images have the same name, all but the first get an ID suffix: #1, #2 and so on.
  */
 function imageItems(images: readonly LocalImageOnNode[]): UngroupedItem[] {

@@ -5,9 +5,14 @@ import type { Observed } from "../../kinds/kind.ts";
 import type { Workload } from "./workloads.ts";
 
 /**
- * The kinds of items. "claim" is a bound PVC, and "volume" is a PersistentVolume without a bound PVC, such as a
- * retained one. "image-volume" stores a path that a Compose service's Dockerfile declares as a VOLUME. "dump" is the
- * output of a command such as pg_dumpall.
+ * The kinds of items:
+ * - "claim": a bound PVC.
+ * - "volume": a PersistentVolume without a bound PVC, such as a retained volume.
+ * - "image-volume": the storage for a Dockerfile VOLUME of a Compose service.
+ * - "bind-mount": a host path of a Compose service.
+ * - "host-path": any other hostPath volume.
+ * - "dump": the output of a command such as pg_dumpall.
+ * - "image": a container image that cannot be pulled from a registry.
  */
 export const itemKinds = ["claim", "volume", "image-volume", "bind-mount", "host-path", "dump", "image"] as const;
 export type ItemKind = (typeof itemKinds)[number];
@@ -34,7 +39,10 @@ export interface Item {
   readonly title: string;
   /** Absent for images, and for a volume that never had a claim. */
   readonly namespace?: string | undefined;
-  /** The group's ID, which is the smallest item ID in the group. Items that one workload uses together form a group. */
+  /**
+   * The ID of the item's group. Items form a group if one workload uses them together. A group is named after its
+   * smallest item ID.
+   */
   readonly group: string;
   /** The node that has the data, if it is known. */
   readonly node?: string | undefined;
@@ -43,7 +51,10 @@ export interface Item {
   readonly excludes: readonly string[];
   readonly workloads: readonly Workload[];
   readonly volume?: Observed<PersistentVolume> | undefined;
-  /** The claim that the volume is bound to, according to its `claimRef`. A claim's `volumeName` alone is not enough. */
+  /**
+   * The PVC that the volume's `claimRef` points to. A PVC's own `volumeName` is not trusted, because any user can set
+   * it.
+   */
   readonly claim?: Observed<PersistentVolumeClaim> | undefined;
   /** The directory or file on the node. Absent for replicated volumes, dumps and images. */
   readonly path?: string | undefined;

@@ -1,6 +1,6 @@
 /**
  * Converts PersistentVolumes to items of the backup inventory, and decides which PVC a volume is bound to. An "image
- * volume" holds a VOLUME path of a Compose service's image.
+ * volume" is the storage that Wherry creates for a Dockerfile VOLUME of a Compose service.
  */
 import type { PersistentVolume } from "../../kinds/core/persistent_volume.ts";
 import type { PersistentVolumeClaim } from "../../kinds/core/persistent_volume_claim.ts";
@@ -49,8 +49,8 @@ export function volumeOfClaim(claim: Claim, volumes: readonly Volume[]): Volume 
 }
 
 /**
- * Returns the node that has the volume's data: the node with the primary copy of a replicated volume, or else the only
- * node in the volume's node affinity.
+ * Returns the node that has the volume's data. For a replicated volume, that is its primary node (`holder`). For other
+ * volumes, the node affinity must list exactly one node.
  */
 export function nodeOfVolume(volume: Volume): string | undefined {
   const affinityNodes = (volume.spec.nodeAffinity?.required?.nodeSelectorTerms ?? [])
@@ -60,7 +60,7 @@ export function nodeOfVolume(volume: Volume): string | undefined {
   return replicaRecordOf(volume)?.holder ?? (affinityNodes.length === 1 ? affinityNodes[0] : undefined);
 }
 
-/** Whether the volume is being deleted. Such a volume is no longer a workload's state. */
+/** Whether the volume is being deleted, and so no longer needs a backup. */
 function isReclaimed({ metadata, spec, status }: Volume): boolean {
   if (status.phase === "Released" && spec.persistentVolumeReclaimPolicy === "Delete") return true;
   return metadata.deletionTimestamp !== undefined && status.phase !== "Bound";
@@ -97,7 +97,7 @@ export function volumeItems(
     const annotations = { ...metadata.annotations, ...claim?.metadata.annotations };
     const excludes = listOf(annotations[excludeAnnotation]);
     const coverage = coverageOf(volume, annotations[backupAnnotation] ?? "true", excludes, node);
-    // A static volume that nothing has claimed, on no particular node, has no data to lose.
+    // Skip a statically provisioned volume that has neither a claim nor a node, because it has no data to lose.
     if (!spec.claimRef?.name && node === undefined) return [];
     const title = `volume ${spec.claimRef?.name ? `${namespace}/${spec.claimRef.name}` : metadata.name}`;
     const common = {
@@ -114,8 +114,8 @@ export function volumeItems(
     if (claim === undefined) return [{ ...common, kind: "volume", id: `volume/${metadata.name}` }];
     if (imageVolume === undefined)
       return [{ ...common, kind: "claim", id: claimItemId(namespace ?? "", claim.metadata.name) }];
-    // Each replica of a service has its own image volumes. They are sorted by `slot`, which puts the oldest replica
-    // first, and all but the oldest get an ID suffix: #1, #2 and so on.
+    // Each replica of a service has its own image volumes, so add the replica's rank to the ID. The oldest replica gets
+    // no suffix, and the others get #1, #2 and so on. `slot` identifies a replica, and sorts by age.
     const rank = claimedImageVolumes.filter(
       (other) => isSameService(other, imageVolume) && other.path === imageVolume.path && other.slot < imageVolume.slot,
     ).length;

@@ -35,13 +35,16 @@ export interface Workload {
   /** The names of the PersistentVolumeClaims that the workload uses. */
   readonly claims: readonly string[];
   readonly service: ComposeService | undefined;
-  /** The node that the pod runs on, or else the node that its node selector names. */
+  /** The node that the pod runs on. If the pod is not scheduled, this is the hostname in its nodeSelector. */
   readonly node: string | undefined;
   /** The `nodeName` in the controller's pod template, if set. It bypasses the scheduler. */
   readonly templateNodeName?: string | undefined;
   /** Absent for a template. */
   readonly pod?: Observed<Pod>;
-  /** True if it is normal for the controller to have no pod: it is scaled to zero, or is a CronJob or a DaemonSet. */
+  /**
+   * True if the workload has no pod and that is normal. This applies to CronJobs, DaemonSets and scaled-down
+   * controllers.
+   */
   readonly isIdle: boolean;
 }
 
@@ -50,10 +53,7 @@ export const pinnedNodeOf = (spec: DeepReadonly<PodSpec>): string | undefined =>
 
 const isFinished = ({ status }: Observed<Pod>): boolean => status.phase === "Succeeded" || status.phase === "Failed";
 
-/**
- * Returns the workloads, with pods before templates. A finished pod is omitted, and its controller's template is listed
- * instead.
- */
+/** Returns a workload for each unfinished pod, followed by the template of each controller that has no such pod. */
 export function workloadsOf(objects: WorkloadObjects): Workload[] {
   const { pods = [], deployments = [], statefulSets = [], daemonSets = [], cronJobs = [], claims = [] } = objects;
   const podWorkloads = pods.filter((pod) => !isFinished(pod)).map(workloadOfPod);
@@ -137,8 +137,8 @@ function workloadsOfTemplate(
 }
 
 /**
- * Returns a workload for the first ordinal, and for every other ordinal that has claims. Claims remain after a
- * scale-down, so these ordinals may no longer have pods.
+ * Returns a workload for the StatefulSet's first ordinal, and for each further ordinal that has PVCs. This includes
+ * scaled-down ordinals, because their PVCs remain.
  */
 function workloadsOfStatefulSet(
   { metadata, spec }: Observed<StatefulSet>,

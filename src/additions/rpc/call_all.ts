@@ -14,8 +14,8 @@ export type GroupCall = <Request, Result>(
 ) => AsyncIterable<Outcome<Result>>;
 
 /**
- * Yields one outcome per node, fastest first, so that an unreachable node neither fails nor delays the others. If you
- * stop iterating, the remaining calls are aborted.
+ * Runs an operation on all the nodes in parallel, and yields each node's result or error as it arrives. An unreachable
+ * node does not affect the other calls. If you stop iterating, the remaining calls are aborted.
  */
 export async function* callAll<Request, Result, Progress>(
   caller: Pick<NodeCaller, "call">,

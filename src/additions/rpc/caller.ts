@@ -109,8 +109,8 @@ async function open(
   };
   const body = await withIdleTimeout(() => transport({ ...call, signal: connection.signal })).catch(
     (error: unknown) => {
-      // Handlers report their errors inside the response body. A 404 status therefore means that a server runs a
-      // release without this route.
+      // An HTTP 404 means that the node, or the server that forwards the call, is too old to have the RPC route. A
+      // handler cannot cause this status, because handlers report errors in the response body.
       if (!(error instanceof StatusError) || error.code !== 404) throw error;
       const problem = `node "${call.nodeName}" or the server in use runs a release without volume operations`;
       throw new StatusError(501, "NotImplemented", `${problem}: upgrade Wherry there`);

@@ -49,8 +49,8 @@ export class CallCredentials {
   readonly #offsetsMs = new Map<string, number>();
 
   /**
-   * Derives the signing key from the CA's private key, which only servers have. This needs neither a quorum nor a
-   * writable disk.
+   * Derives the signing key from the CA's private key, which only servers have. No separate secret is stored, so calls
+   * work even without quorum or a writable disk.
    */
   constructor(caKeyPem: string, clock: Pick<Clock, "now">) {
     this.#key = new Uint8Array(hkdfSync("sha256", caKeyPem, "", "wherry rpc 1", 32));
@@ -58,8 +58,8 @@ export class CallCredentials {
   }
 
   /**
-   * Records a server's clock offset from the headers of its 401 response. Later credentials for that server are
-   * timestamped by its clock.
+   * Records how far a server's clock differs from the local clock, using the time in its 401 response. `sign` then
+   * corrects the timestamps of later credentials for that server.
    */
   recordClockOffset(server: string, headers: Headers): void {
     const time = headers.get(timeHeader) ?? "";

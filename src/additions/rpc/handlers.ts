@@ -26,14 +26,17 @@ export class NodeOperations implements OperationHandlers {
     this.#stopSignal = stopSignal;
   }
 
-  /** Call this when all handlers are registered. Until then, requests fail with 503 rather than 501. */
+  /**
+   * Starts accepting requests. Call this after all handlers are registered. Until then, requests get 503 (still
+   * starting) instead of a misleading 501 (unsupported operation).
+   */
   start(): void {
     this.#unavailableReason = undefined;
   }
 
   /**
    * Makes requests fail with 503 and this reason, unless the operation is marked `isAlwaysAvailable`. Used on a server
-   * that runs no kubelet and therefore has no volumes.
+   * without a kubelet, because the other operations need the kubelet's volumes.
    */
   disable(reason: string): void {
     this.#unavailableReason = reason;
@@ -59,7 +62,10 @@ export class NodeOperations implements OperationHandlers {
     return this.#responders.has(operation);
   }
 
-  /** Returns the response body; the handler starts when it is read. Throws StatusError if the request is rejected. */
+  /**
+   * Validates a request, and returns its response body as a lazy stream. The handler starts when the stream is first
+   * read. Throws StatusError if the request is rejected.
+   */
   open(request: NodeOperationRequest): AsyncIterable<Uint8Array> {
     const node = `node "${this.#nodeName}"`;
     const disabledReason = this.#alwaysAvailable.has(request.operation) ? undefined : this.#unavailableReason;
@@ -103,8 +109,8 @@ export class NodeOperations implements OperationHandlers {
     callerSignal.addEventListener("abort", abort, { once: true });
     try {
       for await (const chunk of respond(handlerAbort.signal)) {
-        // The abort may have made the handler throw. Instead of sending that error, end the stream early, which the
-        // caller reports as 503.
+        // After an abort, end the stream without sending this chunk, which may be an error that the abort itself
+        // caused. The client reports the truncated stream as 503.
         if (handlerAbort.signal.aborted) return;
         yield chunk;
       }

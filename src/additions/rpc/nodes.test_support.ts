@@ -1,4 +1,4 @@
-/** Several nodes in memory, connected by the real handlers, caller and wire format. */
+/** In-memory nodes for tests. They use the real RPC client, server and wire format, but no network. */
 import type { Clock } from "../../env/clock.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import type { OperationAccess } from "../wherry_api/storage/node_operations.ts";
@@ -7,9 +7,9 @@ import { NodeOperations } from "./handlers.ts";
 import type { NodeCaller, OperationHandlers } from "./operation.ts";
 
 export class FakeNodes {
-  /** A caller with a server's permissions. */
+  /** An RPC client with a server's permissions. */
   readonly caller: NodeCaller;
-  /** A caller with an administrator's permissions, like the CLI. */
+  /** An RPC client with an administrator's permissions, like the CLI. */
   readonly adminCaller: NodeCaller;
   /** Every request so far, as "NODE OPERATION". */
   readonly calls: string[] = [];

@@ -4,23 +4,35 @@
  */
 import type { z } from "zod";
 
-/** A request with a JSON result. It may run for hours and report progress; it is aborted if the caller disconnects. */
+/**
+ * The definition of an RPC that returns JSON. A call may run for hours and report progress. It is aborted if the caller
+ * disconnects.
+ */
 export interface Operation<Request, Result, Progress = never> {
   /**
    * The operation's name in the URL, such as "backup". Never change a name, because servers of different releases call
    * each other.
    */
   readonly name: string;
-  /** Who may call the operation. "admins" also allows the servers. */
+  /**
+   * Who may call the operation: "servers" allows only the cluster's servers, and "admins" allows both administrators
+   * and servers.
+   */
   readonly allowed: "admins" | "servers";
   readonly request: z.ZodType<Request>;
   readonly result: z.ZodType<Result>;
-  /** True if the operation does not need the node's volumes, so it is also served without a kubelet. */
+  /**
+   * Whether the operation is also available on a server that runs no kubelet. Set it only if the operation does not
+   * need the node's volumes.
+   */
   readonly isAlwaysAvailable?: boolean;
   readonly progress?: z.ZodType<Progress>;
 }
 
-/** A request whose response is a stream of bytes. There are no uploads: the node that receives data always pulls it. */
+/**
+ * The definition of an RPC that returns a stream of bytes. There is no upload counterpart, because the receiving node
+ * always pulls the data.
+ */
 export interface Download<Request> {
   readonly name: string;
   readonly allowed: "admins" | "servers";
@@ -34,7 +46,10 @@ export interface OperationContext<Progress> {
   report(progress: Progress): void;
 }
 
-/** The operations that this node serves. A StatusError from a handler reaches the caller with its code and message. */
+/**
+ * Registers this node's handlers: `handle` is for operations, and `serve` is for downloads. If a handler throws a
+ * StatusError, the caller gets the same code and message.
+ */
 export interface OperationHandlers {
   handle<Request, Result, Progress>(
     operation: Operation<Request, Result, Progress>,

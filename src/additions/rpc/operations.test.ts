@@ -94,7 +94,7 @@ test("a download throws if it is truncated at any offset", async () => {
   const { nodes, n1, run, failure: errorOfCall, read } = setUp();
   n1.serve(bytesDownload, async () => streamOf([Uint8Array.of(1, 2), new Uint8Array(), Uint8Array.of(3)]));
   expect(await run(read())).toEqual([1, 2, 3]);
-  // Five frames with five bytes of header each, and three bytes of data.
+  // The full response has 28 bytes: five frame headers of five bytes each, plus three data bytes.
   for (let length = 0; length < 28; length++) {
     nodes.truncateNextResponse("bytes", length);
     expect(await errorOfCall(read())).toMatchObject({ code: 503 });

@@ -1,4 +1,7 @@
-/** The two response formats: lines of JSON for operations, and frames for downloads. See DESIGN.md. */
+/**
+ * The response formats of node RPC. Ordinary operations use newline-delimited JSON, and downloads use binary frames.
+ * See DESIGN.md.
+ */
 import { z } from "zod";
 import { describeError } from "../../env/log.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";

@@ -19,11 +19,13 @@ import type { SourceStatus, Trial } from "./source.ts";
 import type { StoredSource } from "./stored_source.ts";
 
 /**
- * Returns the trial (the period in which a failure causes a rollback) for a commit that is about to be applied. Returns
- * undefined if there is no workload, Service or Ingress to watch. If the previous commit is not running successfully,
- * its trial continues, so that the fallback is still a release that worked. An open trial also continues if the commit
- * changes none of those objects, because that trial's pods can still fail. Otherwise the new trial also watches the
- * open trial's workloads.
+ * Returns the trial for a commit that is about to be applied. A trial is the period after a deploy in which a failure
+ * causes a rollback to an earlier release, the "fallback". A possible data migration prevents that rollback. If the
+ * previous commit's trial is still open, there are three cases:
+ * - The previous commit is not healthy yet. Its trial continues, so that the fallback remains a release that worked.
+ * - The new commit changes no workload, Service or Ingress. The trial continues, because its pods can still fail.
+ * - Otherwise a new trial starts. It stores the old trial as `interrupted`, and also watches that trial's workloads.
+ * Returns undefined if there is nothing to watch.
  */
 export async function nextTrial(
   attempt: Attempt,
@@ -42,17 +44,18 @@ export async function nextTrial(
   const candidates = isOpen ? [trial.interrupted, continuesTrial ? undefined : trial] : [];
   const interrupted = await firstResumable(attempt, id, candidates, releases, trial?.workloads ?? []);
   if (isOpen && continuesTrial) {
-    // Check for a migration now, because the check inspects the pods that the new commit is about to replace.
+    // Look for a data migration now, while the old pods still exist.
     const migration = await findMigration(attempt, id, trial, releases);
     const { startedAt, fallback } = trial;
     return { startedAt, fallback, migration, interrupted, workloads: watchedObjects(trial.workloads, changes) };
   }
-  // Do not fall back past a failed release or an unrecorded apply, because either may have migrated data.
+  // Only the latest release can be the fallback, and only if it succeeded and was the last thing applied. A failed
+  // release or an unrecorded apply may have migrated the data, so going further back is unsafe.
   const isRecorded = applied === undefined || applied.hasRelease === true;
   const fallback = isRecorded && releases[0]?.outcome === "deployed" ? releases[0] : undefined;
   if (workloads.length === 0) return undefined;
-  // An image tag may have moved since the fallback release. Check the pods' images now, because the commit replaces
-  // these pods.
+  // If an image tag has moved, a pod may already run a newer image than the fallback release, and may have migrated its
+  // data. Check this now, before the commit replaces the pods.
   const migration = fallback && newImageOnVolume(workloads, fallback, (await listEvidence(attempt, id)).objects);
   return {
     startedAt: rfc3339(attempt.clock.now()),
@@ -63,7 +66,10 @@ export async function nextTrial(
   };
 }
 
-/** A changed Service or Ingress is watched too, because the app is down if its new port or host is taken. */
+/**
+ * Returns the objects to watch during a trial. These include changed Services and Ingresses, because a port or hostname
+ * conflict takes the app down.
+ */
 function watchedObjects(previous: Trial["workloads"], changes: readonly Change[]): Trial["workloads"] {
   const exposed = changes.filter(
     ({ object, action }) => action === "change" && /^(Service|Ingress)$/.test(object.kind),
@@ -71,7 +77,10 @@ function watchedObjects(previous: Trial["workloads"], changes: readonly Change[]
   return watchedWorkloads([...previous, ...exposed.map(({ object }) => object)], changes);
 }
 
-/** Returns the first of the trials that could still end in a rollback, extended to all watched workloads. */
+/**
+ * Returns the first trial that can still be rolled back: its fallback release exists, and no data was migrated. The
+ * returned trial watches `workloads`.
+ */
 async function firstResumable(
   attempt: Attempt,
   id: DeploymentId,
@@ -88,7 +97,7 @@ async function firstResumable(
   return undefined;
 }
 
-/** Sets the outcome of the releases that the source has made during the trial. */
+/** Sets the outcome of the releases that this Git source created during the current trial. */
 export async function markTrialReleases(
   { api }: Attempt,
   { name, status }: Pick<StoredSource, "name" | "status">,
@@ -98,7 +107,7 @@ export async function markTrialReleases(
   if (deployment === undefined || trial === undefined) return;
   const isAffected = ({ source, restores, at, commit }: Release, isCurrent: boolean) =>
     source === name &&
-    // A rollback counts only if it has restored a release that was on trial itself.
+    // Skip a release that a rollback created, unless it restored a release newer than the fallback.
     (restores === undefined || restores > (trial.fallback ?? restores)) &&
     at >= trial.startedAt &&
     (outcome === "failed" || (isCurrent && commit?.id === applied?.commit.id));
@@ -112,8 +121,8 @@ export async function markTrialReleases(
 }
 
 /**
- * Rolls back to the trial's fallback release, or returns what prevents that. Throws if the rollback should be tried
- * again.
+ * Rolls back to the trial's fallback release. If that is not possible, returns the reason. Throws if the rollback
+ * should be retried.
  */
 export async function rollBack(
   attempt: Attempt,

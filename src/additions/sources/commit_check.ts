@@ -28,8 +28,8 @@ export class NeedsApproval extends SourceError {
 }
 
 /**
- * Throws if the preview has problems other than hazards. `switches` (see `switchHazards`) are listed first in the
- * message, because a renamed project is the root cause of errors such as invalid selectors.
+ * Throws if the preview has problems other than hazards. The message lists `switchHazards` (see `projectSwitchHazards`)
+ * first, because renaming a project causes follow-on errors such as invalid selectors.
  */
 export function requireNoProblems({ problems, hazards }: Preview, switches: readonly Hazard[] = []): void {
   const texts = hazards.map(hazardText);
@@ -48,8 +48,8 @@ export function requireConfirmed(hazards: readonly Hazard[], allow: readonly str
 }
 
 /**
- * Returns a hazard if the commit would switch the source to a different deployment, for example by renaming the Compose
- * project. The deploy planner cannot detect this, because it only compares versions of the same deployment.
+ * Returns a hazard if the commit would make the source deploy a different app, for example by renaming the Compose
+ * project. The deploy planner cannot detect this, because it only compares versions of the same app.
  */
 export function switchHazards(before: DeploymentId | undefined, bundle: Bundle): Hazard[] {
   const after = deploymentIdOf(bundle);
@@ -66,8 +66,9 @@ export function switchHazards(before: DeploymentId | undefined, bundle: Bundle):
 }
 
 /**
- * Returns hazards for overwriting the objects of another source that has no deployment record yet, for example because
- * it was paused before Wherry was upgraded.
+ * Returns a hazard for each other source whose objects the bundle would overwrite. Only sources without a deployment
+ * record (the stored list of an app's objects) are checked here. A source lacks that record if, for example, it has
+ * been paused since before a Wherry upgrade.
  */
 export function unrecordedOwnerHazards(bundle: Bundle, others: readonly StoredSource[]): Hazard[] {
   const keys = new Set(bundle.manifests.map((manifest) => keyOf(refOf(manifest))));
@@ -82,8 +83,9 @@ export function unrecordedOwnerHazards(bundle: Bundle, others: readonly StoredSo
 }
 
 /**
- * Returns a hazard if a new source lacks settings that are saved for its project. They are not copied,
- * because any editor of the namespace can change them, and the source may have more rights than an editor.
+ * Returns a hazard if a new source omits settings, such as `--host`, that an earlier deploy saved for the project. The
+ * source does not inherit those settings, because any editor of the namespace can change them, and the source may have
+ * more permissions than that editor.
  */
 export function droppedSettingsHazards(
   { project }: Bundle,

@@ -45,8 +45,8 @@ export interface SourceContext {
   /** Returns a client that acts as `user`. It sends no requests after `signal` is aborted. */
   clientAs(user: User, signal: AbortSignal): RestClient;
   /**
-   * Marks the source's deployments as managed by users, and deletes the releases of its manifests. It runs with the
-   * server's permissions, because the source's user may no longer exist.
+   * Marks the source's apps as manually managed. If the source deployed plain manifests, also deletes their release
+   * history. Runs with the server's permissions, because the user that the source ran as may no longer exist.
    */
   releaseRecords(sourceName: string): Promise<void>;
   isAllowed(user: User, permission: Permission): boolean;

@@ -18,9 +18,10 @@ export function withChange(before: Draft, change: SourceChange): Draft {
   const { url = spec.url, ref = spec.ref, path = spec.path, profiles = spec.profiles, prune = spec.prune } = change;
   const { intervalSeconds = spec.intervalSeconds, autoRollback = spec.autoRollback } = change;
   const { host = spec.host, tls = spec.tls, port = spec.port, buildsNamedImages = spec.buildsNamedImages } = change;
-  // Removing the domain removes the stored TLS mode. A new mode is kept, so that `resolveDomain` rejects it.
+  // Without a domain, drop the stored TLS mode. But keep a mode that this change sets, so that `resolveDomain` reports
+  // it as an error.
   const dropsTls = !host && change.tls === undefined;
-  // In a Compose project, the port belongs to the domain.
+  // Likewise drop a Compose project's port, because it is only used for the domain.
   const dropsPort = !host && !before.isDockerfileApp && change.port === undefined;
   const optionalSettings = {
     ...(autoRollback === undefined ? {} : { autoRollback }),

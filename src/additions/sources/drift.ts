@@ -72,6 +72,7 @@ function overrideOf(
     return { field: "spec.suspend", message: "it is suspended", command: removeFieldCommand("/spec/suspend") };
   if (stopField === "nodeSelector")
     return { field: "spec.template.spec.nodeSelector", message: "it is stopped", command: syncCommand };
+  // "held" means that the rollout is waiting on purpose: it is paused, or its update strategy requires a manual step.
   if (rollout?.state === "held")
     return actual("paused") === true
       ? { field: "spec.paused", message: rollout.reason, command: commandFor("rollout", "resume", target) }
@@ -93,7 +94,8 @@ function overrideOf(
         const message = `its variable ${overridingVariable.name} was set in the cluster, and overrides the value in Git`;
         return { field: field(`env[${overridingVariable.name}]`), message, command: unset };
       }
-      // A pod's containers cannot be edited, so any extra settings come from admission.
+      // Skip these fields for a bare Pod. They are immutable there, so a difference comes from admission and not from a
+      // manual edit.
       const keys = manifest.kind.kind === "Pod" ? [] : (["command", "args"] as const);
       const overridingField = keys.find((key) => container[key]?.length && inGit[key] === undefined);
       if (overridingField !== undefined) {

@@ -15,8 +15,9 @@ import type { SourceObject } from "./source.ts";
 import type { StoredSource } from "./stored_source.ts";
 
 /**
- * Fills in missing UIDs for the objects that only this source has written. UIDs are missing after an interrupted apply,
- * or if the source was removed and re-added, which used to be the only way to change its URL.
+ * Fills in the missing UIDs of objects that no one but this source has written. UIDs can be missing after an
+ * interrupted apply, or after the source was removed and added again. (In older releases, that was the only way to
+ * change its URL.)
  */
 export async function withCreatedUids({ api, manager }: Attempt, objects: Inventory): Promise<Inventory> {
   const found = await observeObjects(
@@ -29,8 +30,8 @@ export async function withCreatedUids({ api, manager }: Attempt, objects: Invent
 }
 
 /**
- * Writes a record without reading the repository, for a source that is paused or whose newest commit is not applied.
- * Returns the name of the running Compose project, if any.
+ * Writes the deployment record from the live objects, without reading the repository. This is needed if the source is
+ * paused or its newest commit is not applied. Returns the name of the running Compose project, if any.
  */
 export async function recordWithoutCommit(
   attempt: Attempt,

@@ -1,5 +1,5 @@
 /**
- * Determines the results of Jobs with a short `ttlSecondsAfterFinished` that were deployed from Git. Such a Job can
+ * Determines whether Jobs that were deployed from Git have succeeded. A Job with a short `ttlSecondsAfterFinished` can
  * fail and be deleted between two checks, so its result is read from its Events.
  */
 import type { RestClient } from "../../client/rest/api_connection.ts";
@@ -38,8 +38,8 @@ export function expiringJobs(
 }
 
 /**
- * Checks the Jobs. Returns the Jobs to check again (`awaited`), and a status entry (`rollouts`) for each Job that
- * failed and was deleted, or whose result is pending.
+ * Checks the Jobs. `awaited` lists the Jobs to check again. `rollouts` has a status entry for each Job with a pending
+ * result, and for each deleted Job that did not succeed.
  */
 export async function checkExpiringJobs(
   api: RestClient,
@@ -53,9 +53,11 @@ export async function checkExpiringJobs(
     const workload = workloads.find((one) => keyOf(one.ref) === keyOf(object));
     const live = workload?.object;
     if (live !== undefined) {
-      // While a failed Job exists, the caller reports the failure from the Job's own status.
+      // Keep tracking the Job until it succeeds. A failure needs no entry yet, because the caller reports it for as
+      // long as the Job exists.
       if (!isFinished(live) || fieldOf(live, "status", "completionTime") === undefined) awaited.push(job);
-      // The pods are read after the Job, so they may have exited or been deleted although the Job looks unfinished.
+      // Report a pending result if the Job looks unfinished but has no active pod. Its status may be stale, because it
+      // was read before the pods.
       const hasNoActivePod = workload?.health?.pods.every(({ status }) =>
         /^(Succeeded|Failed)$/.test(status.phase ?? ""),
       );

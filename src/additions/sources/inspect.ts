@@ -1,4 +1,6 @@
-/** Reports what a Git repository would deploy, before a source is added for it. */
+/**
+ * Reports what Wherry would deploy from a Git repository, so that the user can check before adding it as a Git source.
+ */
 import { objectName } from "../compose/names.ts";
 import { DeployError } from "../deploy/context.ts";
 import { refOf } from "../deploy/manifest.ts";

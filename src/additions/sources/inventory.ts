@@ -1,6 +1,7 @@
 /**
- * The inventory of a Git source: the list of objects that it has applied. It is stored in the source's Secret, so it
- * can be trusted, unlike the deployment record, which users of the namespace can edit.
+ * The inventory of a Git source: the list of objects that it has applied. The inventory can be trusted, because it is
+ * stored in the source's Secret. A similar list in the app's namespace (the deployment record) can be edited by that
+ * namespace's users.
  */
 import { keyOf, objectReference } from "../deploy/manifest.ts";
 import type { Change } from "../deploy/preview.ts";

@@ -72,12 +72,18 @@ export function newestCommit({ git }: SourceContext, draft: Draft, signal: Abort
   return git.resolve(remoteOf(draft), draft.spec.ref || undefined, signal);
 }
 
-/** A commit that has been read once. It can be used only until its download is deleted. */
+/**
+ * A commit that has been fetched and parsed. It is valid only inside the `withCommit` callback, because the download is
+ * deleted afterwards.
+ */
 export interface OpenCommit {
   readonly fetched: FetchedCommit;
   readonly tree: CommitTree;
   readonly read: ReadResult;
-  /** Without `images`, the services that are built get placeholder images. Throws DeployError for invalid files. */
+  /**
+   * Converts the commit to Kubernetes objects. If `images` is omitted, services that need a build get placeholder
+   * images. Throws DeployError for invalid files.
+   */
   convert(images?: Images): Promise<LoadedCommit>;
 }
 
@@ -121,6 +127,7 @@ async function readCommit(
   const { spec, variables, namespace, type, isDockerfileApp } = draft;
   const { profiles, host, tls, port, buildsNamedImages } = spec;
   const input = { type, isDockerfileApp, profiles, host, tls, port, buildsNamedImages, defaultProject: name };
+  // A "guest" is a Compose service that runs in another service's pod.
   const reader = withRunningGuestsPreserved(api, context.read ?? readInThisProcess, namespace);
   const readWith = (values: Draft["variables"], images?: Images) =>
     files.read(reader, { ...input, variables: values, images });
@@ -131,7 +138,8 @@ async function readCommit(
     // Unlike a Compose project, manifests may span several namespaces.
     const requiredNamespace = read.project === undefined ? undefined : namespace;
     const resolved = await resolveBundle(api, read, requiredNamespace, namespace ?? defaultNamespace);
-    // Leave out the variables, because the namespace's editors may not read the source. Some may be build secrets.
+    // Do not save the variables with the project's settings. They can include build secrets, which the namespace's
+    // editors must not see.
     const bundle = await withSettings(api, resolved, read, { host, port, tls, profiles, variables: null });
     const owner = { type: "source", name } as const;
     return {
@@ -166,6 +174,6 @@ export function failureOf(error: unknown, draft: Pick<Draft, "variables">, commi
     commit,
   };
   if (!(error instanceof NeedsApproval)) return failure;
-  // Do not mask this message: it contains names and commands, but no values.
+  // Do not mask this message, because it contains only object names and commands, never the values of variables.
   return { ...failure, message: error.message.slice(0, 4000), hazards: error.hazards.slice(0, 500) };
 }

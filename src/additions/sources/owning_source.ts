@@ -6,8 +6,8 @@ import { previousObjects } from "./inventory.ts";
 import { Source, sourcesPath } from "./source.ts";
 
 /**
- * Returns the Git source that owns the app. Namespace editors can forge the record's owner, so the source's status must
- * also name this app.
+ * Returns the Git source that deploys the app, if any. The `owner` in the app's stored record is not trusted on its
+ * own, because editors of the namespace can change it. The source's status must confirm that it deploys this app.
  */
 export const findOwningSource: FindOwningSource = async (api, { id, owner }) => {
   if (owner.type !== "source") return undefined;

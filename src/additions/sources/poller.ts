@@ -23,8 +23,8 @@ const storeRetryDelayMs = 5000;
 /** The maximum interval between workload health checks, regardless of the repository's poll interval. */
 const workloadCheckIntervalMs = 60_000;
 /**
- * The interval while a new commit can be rolled back. It is short, because a container that restarts at once counts as
- * failing for only ten seconds.
+ * The health check interval during a trial, the period in which a new commit can be rolled back. It is short so that
+ * crashes are not missed: a container that restarts immediately is reported as failing for only ten seconds.
  */
 const trialCheckIntervalMs = 5000;
 
@@ -91,8 +91,8 @@ export class Poller {
   }
 
   /**
-   * Marks a removed source's deployments as managed by users. The removal request has already done this, but an apply
-   * that was in progress may have overwritten the change.
+   * Marks a removed source's apps as manually managed. The API request that removed the source has already done this,
+   * but a concurrent apply may have undone it.
    */
   async #releaseRecords(name: string): Promise<void> {
     if (this.#signal.aborted || [...this.#loops.values()].some(({ source }) => source.name === name)) return;
@@ -149,7 +149,8 @@ export class Poller {
       const waitMs = progressChecks === 0 ? intervalMs : Math.min(progressChecks * 200, 5000);
       const untilPollMs = nextPollMs - clock.monotonicMs();
       await sync.trigger.sleep(clock, Math.max(0, Math.min(waitMs, untilPollMs)), seenCount, signal);
-      // Make the poll due now, because a timer may fire slightly early.
+      // Poll next if the trigger fired, or if the sleep was meant to last until the next poll. Set the time explicitly,
+      // because a timer may fire slightly early.
       if (untilPollMs <= waitMs || sync.trigger.count !== seenCount) nextPollMs = clock.monotonicMs();
     }
   }

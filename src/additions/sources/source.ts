@@ -45,17 +45,14 @@ const settings = {
       "must be 1 second to 24 hours",
     ),
   prune: z.boolean(),
-  /**
-   * Whether a failed commit is rolled back. A source that an older Wherry version added lacks this field, and is not
-   * rolled back.
-   */
+  /** Whether a failed commit is rolled back. Sources from older Wherry versions lack this field, which means false. */
   autoRollback: z.boolean().optional(),
   /**
-   * Whether a Compose service that has both `image` and `build` is built. A source that an older Wherry version added
-   * lacks this field, and runs the `image`.
+   * Whether to build a Compose service that has both `image` and `build`, instead of pulling its `image`. Sources from
+   * older Wherry versions lack this field, which means false.
    */
   buildsNamedImages: z.boolean().optional(),
-  /** A domain for the app, which is served with TLS. Manifests cannot have one. */
+  /** A domain for the app, which is served with TLS. Not supported for plain manifests. */
   host: Host.optional(),
   /** How `host` gets its certificate, as in the Ingress annotation wherry.io/tls (default: auto). */
   tls: z.enum(tlsModes).optional(),
@@ -202,8 +199,8 @@ const AwaitedJob = z.object({ object: SourceObject, uid: z.string(), missingSinc
 export type AwaitedJob = z.infer<typeof AwaitedJob>;
 
 /**
- * The period in which a new commit's workloads are monitored for failure (see deploy/releases/trial.ts). If the
- * workloads never start running, the trial continues into the next commit.
+ * A trial is the period after a deploy in which a failing workload causes a rollback (see deploy/releases/trial.ts). If
+ * the next commit arrives before the workloads are healthy, the same trial continues.
  */
 const OpenTrial = z.object({
   startedAt: z.string(),
@@ -215,14 +212,14 @@ const OpenTrial = z.object({
 });
 
 const Trial = OpenTrial.extend({
-  /** The trial that the fallback release had not finished when it was replaced. A rollback resumes it. */
+  /** The previous commit's trial, if this commit was deployed before that trial ended. A rollback resumes it. */
   interrupted: OpenTrial.optional(),
   /**
    * True if the workloads run, but the apply had other errors. The trial is kept only so that the next commit can
    * continue it.
    */
   hasPassed: z.boolean().optional(),
-  /** Set when the applied commit has failed, and stays until its rollback has finished or its workloads recover. */
+  /** Why the applied commit failed. Cleared when the rollback finishes or the workloads recover. */
   failure: z
     .object({ message: z.string(), logLines: z.array(z.string()), notRolledBack: z.string().optional() })
     .optional(),
@@ -233,6 +230,7 @@ export type Trial = z.infer<typeof Trial>;
 const SourceBuild = z.object({
   id: z.string(),
   commit: Commit,
+  // The `Source.revision` that this build belongs to. It is not a Git revision.
   revision: z.string(),
   /** The services whose builds have started, in order. */
   services: z.array(z.string()),
@@ -242,7 +240,7 @@ const SourceBuild = z.object({
   /** Counts the attempts for this commit and revision, from 1. */
   attempt: z.number(),
   error: Failure.optional(),
-  /** When the next attempt starts. Set only if the cause of the failure is not in the commit. */
+  /** When the next attempt starts. Set only for temporary failures, such as a lost node. */
   retryAt: z.string().optional(),
 });
 export type SourceBuild = z.infer<typeof SourceBuild>;
@@ -259,8 +257,8 @@ export const SourceStatus = z.object({
   /** Set while a commit is being applied. */
   applying: Commit.optional(),
   /**
-   * An apply that started but must be retried. `stops` identifies the services that were already stopped when it
-   * started (see deploy/releases/stops.ts).
+   * An apply that was interrupted and must be retried. `stops` identifies the services that a user had stopped before
+   * that apply (see deploy/releases/stops.ts).
    */
   unfinished: z.object({ commitId: z.string(), revision: z.string(), stops: z.array(z.string()) }).optional(),
   /** The last apply. If it failed, it is not repeated until the commit or the revision changes. */
@@ -279,7 +277,7 @@ export const SourceStatus = z.object({
   history: z
     .array(z.object({ commit: Commit, at: z.string(), isOk: z.boolean(), release: z.number().optional() }))
     .optional(),
-  /** The deployment that this source manages. It is set at the first poll. */
+  /** Identifies the app that this source manages (not a Kubernetes Deployment). It is set at the first poll. */
   deployment: z.object({ type: SourceType, name: z.string(), namespace: z.string() }).optional(),
   trial: Trial.optional(),
   rollouts: z.array(Rollout).optional(),
@@ -342,7 +340,7 @@ export const BuildLogPage = z.object({
 });
 export type BuildLogPage = z.infer<typeof BuildLogPage>;
 
-/** What a source would deploy. It is the response to a POST of a `NewSource` to `sourceInspectionPath`. */
+/** A preview of what a source would deploy. To get it, POST a `NewSource` to `sourceInspectionPath`. */
 export const SourceInspection = z.object({
   name: z.string(),
   commit: Commit,

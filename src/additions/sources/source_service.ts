@@ -1,7 +1,8 @@
 /**
  * Implements the API operations on Git sources (repositories that Wherry deploys from). Every method authorizes its
  * caller, and throws StatusError or SourceError on failure. A source runs with the permissions of its "user". A
- * "hazard" is a risky change in a commit that must be confirmed.
+ * "hazard" is a risky change in a commit that must be confirmed. A source's `revision` is a random token, and changing
+ * it triggers a sync.
  */
 
 import { nameSuffix } from "../../env/random.ts";
@@ -110,8 +111,8 @@ export class SourceService {
 
   async #draftOf(request: NewSource) {
     const { url, name = nameFromUrl(url), namespace, defaultNamespace = "default" } = request;
-    // Authorize before connecting to the repository. Without an explicit namespace, this check is preliminary: `#check`
-    // repeats it for the namespace that the files specify.
+    // Authorize before connecting to the repository. Without an explicit namespace, this check is preliminary:
+    // `#validateDraft` repeats it for the namespace that the files specify.
     if (namespace !== undefined) this.#authorize("create", namespace);
     else if (name === "" || !this.#may("create", name)) this.#authorize("create", defaultNamespace);
     parseRepositoryUrl(url);
@@ -208,7 +209,7 @@ export class SourceService {
     });
   }
 
-  /** With `rebuilds`, the images are built again even if their inputs are unchanged. */
+  /** Requests a sync. If `rebuilds` is true, the images are built again even if their inputs are unchanged. */
   sync(name: string, rebuilds = false): Promise<StoredSource> {
     return this.#modify(name, "patch", ({ pausedBy }) => {
       if (pausedBy !== undefined) throw conflict(`the source is paused. Run: wherry source resume ${name}`);
@@ -218,16 +219,16 @@ export class SourceService {
 
   pause(name: string): Promise<StoredSource> {
     return this.#modify(name, "patch", ({ revision, pausedBy, definition: { user } }) => {
-      // Only the source's user or an administrator may overwrite `pausedBy`. Otherwise anyone could pause an already
-      // paused source in order to be allowed to resume it.
+      // Only the source's user or an administrator may overwrite `pausedBy`. Otherwise anyone could gain the right to
+      // resume a source by pausing it a second time.
       const mayReplace = this.#isAdmin() || this.#caller.name === user.name;
       return { control: { revision, pausedBy: (mayReplace ? undefined : pausedBy) ?? this.#caller.name } };
     });
   }
 
   /**
-   * Resumes a paused source. Only the source's user, the user who paused it or an administrator may do so, because it
-   * may have been paused to stop an untrusted repository from using the user's permissions.
+   * Resumes a paused source. This is allowed only for the source's user, an administrator, or whoever paused it. The
+   * restriction matters because a pause may be keeping an untrusted repository from deploying.
    */
   resume(name: string): Promise<StoredSource> {
     return this.#modify(name, "patch", ({ pausedBy, revision, definition: { user } }) => {
@@ -291,10 +292,11 @@ export class SourceService {
           ? [...unrecordedOwnerHazards(bundle, others), ...droppedSettingsHazards(bundle, saved, draft)]
           : switchHazards(source.status.deployment, bundle);
       requireNoProblems(previewResult, sourceHazards);
-      // A settings change that does not affect the deployed objects ignores the commit's hazards. It needs no
-      // confirmation of them, and does not confirm them.
+      // Skip the commit's hazards if the change does not affect the deployed objects, such as a new poll interval. The
+      // hazards stay unconfirmed, but do not block the change.
       const isUnrelated = source !== undefined && allow.length === 0 && deploysSameObjects(source.definition, draft);
-      // The volumes of a Dockerfile app are known only after its build. The leader checks them then.
+      // Ignore unconfirmed data hazards for a Dockerfile app, because its volumes are not known until it is built. The
+      // leader checks them after the build.
       const { isDockerfileApp, domain } = loaded;
       const knownHazards = previewResult.hazards.filter(
         ({ id, kind }) => !isDockerfileApp || kind !== "data" || allow.includes(id),
@@ -304,7 +306,7 @@ export class SourceService {
       const ids = hazards.map(({ id }) => id);
       const flags = ids.map((id) => `--allow ${id}`).join(" ");
       requireConfirmed(hazards, allow, `Nothing was changed. To accept that, add: ${flags}`);
-      // The stored project must not change before the commit that renames it is approved.
+      // The newest commit renames the project but is not approved yet, so keep the stored project name.
       if (isUnrelated && sourceHazards.length > 0)
         return { ...source.definition, ...draft, namespace, approval: undefined };
       const approval = ids.length === 0 ? undefined : { commit: commit.id, revision, hazards: ids };

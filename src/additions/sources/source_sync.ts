@@ -49,7 +49,7 @@ export class SourceSync {
     return retryAtMs > this.#pollStartedAtMs ? retryAtMs - this.#state.context.clock.now() : Number.POSITIVE_INFINITY;
   }
 
-  /** Cancels a running build, which outlives the poll that has started it. Resolves when its download is deleted. */
+  /** Cancels the background build, if one is running. Resolves when the fetched commit has been deleted from disk. */
   cancelBuild(reason: string): Promise<void> {
     return this.#loader.cancel(reason);
   }
@@ -59,7 +59,10 @@ export class SourceSync {
     return this.#state.status.rollouts?.some(({ isFailing }) => !isFailing) === true;
   }
 
-  /** Whether the applied commit's pods are still monitored, and have neither passed nor failed. */
+  /**
+   * Whether the applied commit is in its trial: the period in which its pods are monitored, and a failure can cause a
+   * rollback.
+   */
   get hasOpenTrial(): boolean {
     const { trial, unfinished } = this.#state.status;
     return trial !== undefined && !trial.hasPassed && (trial.failure ?? unfinished) === undefined;
@@ -94,7 +97,8 @@ export class SourceSync {
       const [wasProgressing, wasSettled] = [this.isProgressing, this.#isSettled];
       const workloads = await checkWorkloads(this.#state, attempt);
       await checkTrial(this.#state, source, attempt, workloads);
-      // The workloads may have settled only because a user has stopped or reverted them.
+      // Check for drift when the workloads settle, because they may look fine only because a user stopped or reverted
+      // them.
       const hasSettled = this.#isSettled && (!wasSettled || this.#state.status.isDriftUnknown);
       if (hasSettled || (wasProgressing && !this.isProgressing))
         await measureDrift(this.#state, source, attempt, workloads);
@@ -113,6 +117,7 @@ export class SourceSync {
     await this.#adoptEarlierObjects(source, createAttempt(this.#state.context, source.definition, signal));
   }
 
+  /** Whether the trial is over and no workload is failing or rolling out. */
   get #isSettled(): boolean {
     return (this.#state.status.trial ?? this.#state.status.rollouts) === undefined;
   }

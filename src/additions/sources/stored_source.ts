@@ -31,7 +31,10 @@ const Definition = z.object({
 /** The settings that determine what is applied, and with which user's permissions. */
 export type Definition = z.infer<typeof Definition>;
 
-/** The unsigned state that pause, resume and sync requests change. A new `revision` triggers a sync. */
+/**
+ * The state that is written by the pause, resume and sync operations. It is not signed. `revision` is a random token,
+ * not a Git revision, and changing it triggers a sync.
+ */
 const Control = z.object({ revision: z.string(), pausedBy: z.string().optional() });
 export type Control = z.infer<typeof Control>;
 
@@ -47,7 +50,7 @@ export interface StoredSource extends Control {
   /** A random ID that `sync --rebuild` replaces. Images that were built under another ID are not reused. */
   readonly rebuildId: string;
   readBuilds(): StoredBuilds;
-  /** Whether a server of this cluster wrote this definition under this name. */
+  /** Whether the signature is valid for this source's name and definition. Only this cluster's servers can sign. */
   isSigned(key: Uint8Array): boolean;
 }
 

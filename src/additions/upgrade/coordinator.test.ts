@@ -29,9 +29,11 @@ interface FakeNode extends UpgradeNode {
 }
 
 /**
- * A cluster of fake nodes that implement the upgrade protocol. Each restart takes two seconds. A node's name gives its
- * role: s1 is a server, w1 a witness (a vote-only Raft member) and a1 an agent. The soak time is how long an upgraded
- * node must stay ready before the upgrade continues.
+ * A cluster of fake nodes that implement the upgrade protocol. A node's name gives its role: s1 is a server, w1 a
+ * witness (a vote-only Raft member) and a1 an agent (a worker node).
+ *
+ * A "stage" request unpacks the new version, and "try" restarts the node with it. The node must then stay ready for the
+ * soak time, after which "confirm" installs the version permanently. Each restart takes two seconds.
  */
 class FakeCluster {
   readonly restarts: string[] = [];
@@ -123,6 +125,7 @@ class FakeCluster {
       const { id, version } = request;
       this.restarts.push(node.name);
       if (node.fault === "crashes") this.#restart(node, { attempt: { id, phase: "failed", error: "it exited" } });
+      // Another node on the same host has already installed the executable, so there is no trial run (`isUntried`).
       else if (node.fault === "shares its executable")
         this.#restart(node, { version, attempt: { id, phase: "installed", isUntried: true } });
       else this.#restart(node, { version, previous: status.version, crashes: 0, attempt: { id, phase: "trying" } });
@@ -323,7 +326,7 @@ for (const armNode of ["s1", "s2", "a1"])
     `each node gets the archive for its architecture, if ${armNode} is arm64`,
     ["a1", "s1", "s2"],
     async (cluster) => {
-      // A node of an earlier release reports no architecture.
+      // A node that runs an older Wherry release reports no architecture, and is assumed to be amd64.
       for (const { name, status } of cluster.nodes)
         status.architecture = name === armNode ? "arm64" : name === "s1" ? "amd64" : undefined;
       expect(await failureOf(cluster.run({ archive }))).toContain(

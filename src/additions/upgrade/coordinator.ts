@@ -13,7 +13,10 @@ import type { NodeStatus } from "./node_protocol.ts";
 import { chunkBytes, isRunning, legacySoakTimeMs, type NodeProgress, type Upgrade } from "./status.ts";
 
 const pollMs = 500;
-/** How long a node must stay ready if its version is already known to work, such as in a rollback. */
+/**
+ * The soak time is how long a restarted node must stay ready before the upgrade continues. This short soak time applies
+ * if the version is already known to work, as in a rollback.
+ */
 const settleMs = 2000;
 /**
  * The time allowed for a node's two shutdowns. An upgrade restarts a node twice: first to try the new version, and then
@@ -51,15 +54,18 @@ export async function runUpgrade(cluster: UpgradeCluster, log: Log, signal: Abor
   }
 }
 
-/** Returns the next node to restart. The order is followers, witnesses, agents, and finally the leader. */
+/**
+ * Returns the next node to restart. The order is followers, witnesses (vote-only Raft members), agents (worker nodes),
+ * and finally the leader.
+ */
 function nextToRestart({ nodes }: Upgrade, leader: string): NodeProgress | undefined {
   const rank = ({ name, role }: NodeProgress) => (name === leader ? 3 : ["server", "witness", "agent"].indexOf(role));
   return nodes.filter(({ state }) => state === "staged").sort((a, b) => rank(a) - rank(b))[0];
 }
 
 /**
- * Returns the node's soak time: how long it must stay ready before the upgrade continues. The last node waits only
- * `settleMs` if a node with the same role and architecture has already been upgraded.
+ * Returns the node's soak time. The last node gets the short soak time if a node with the same role and architecture
+ * has already been upgraded.
  */
 function soakMsOf(node: NodeProgress, { archive, nodes, soakSeconds, timeoutSeconds }: Upgrade): number {
   // An upgrade without an archive is a rollback.
@@ -166,7 +172,8 @@ class Step {
   }
 
   /**
-   * Checks the upgraded nodes again, so that a release that fails after its soak time is not installed on more nodes.
+   * Checks that the upgraded nodes are still healthy. A release may fail after its soak time, and must then not be
+   * installed on more nodes.
    */
   async #checkUpgradedNodes(): Promise<void> {
     const { id, archive, nodes } = this.#upgrade;
@@ -194,7 +201,7 @@ class Step {
   }
 
   /**
-   * Waits until every store member is ready, so that restarting `next` does not lose the quorum. A rollback waits only
+   * Waits until every Raft member is ready, so that restarting `next` does not lose the quorum. A rollback waits only
    * for the members that it has already restarted, because the faulty release may prevent the other members from
    * becoming ready.
    */
@@ -245,6 +252,8 @@ class Step {
       if (version !== node.to || !isReady || !cluster.isConnected(node)) throw new Error("it is not ready");
       readySinceMs = sinceMs;
       const isSoaked = cluster.clock.monotonicMs() - sinceMs >= soakMs;
+      // `isUntried` means that the node skipped the trial run, because another node on its host had already installed
+      // the executable. Such a node has not been through the soak time yet, so wait for that here.
       if (attempt.phase === "installed" && (isSoaked || attempt.isUntried !== true)) return;
       if (isSoaked) await cluster.call(node, { type: "confirm", id, isSoaked, backup });
       throw new Error("the new executable is not installed yet");
@@ -253,7 +262,8 @@ class Step {
   }
 
   /**
-   * Retries `action` until it succeeds. After `timeoutMs`, throws TimedOut with a message that starts with `failure`.
+   * Retries `action` until it succeeds. After `timeoutMs`, throws TimedOut with a message that starts with
+   * `errorPrefix`.
    */
   async #retryUntil<T>(failure: string, timeoutMs: number, action: () => Promise<T>): Promise<T> {
     const { clock } = this.#cluster;

@@ -6,6 +6,7 @@ import { isOlderRelease, releaseOf } from "../../lib/version.ts";
 
 const StoredRequirement = z.object({
   release: z.string().refine((text) => releaseOf(text) !== undefined),
+  // The storage format that requires this release.
   format: z.string(),
 });
 const requirementPath = (dataDir: string) => `${dataDir}/minimum-version.json`;

@@ -8,6 +8,7 @@ import { ArchiveChunk, ArchiveInfo, Sha256, UpgradeBackup } from "./status.ts";
 /** Every request is idempotent. */
 export const NodeRequest = z.discriminatedUnion("type", [
   z.object({ type: z.literal("status") }),
+  // "write" and "read" transfer one chunk of a release archive to or from the node.
   ArchiveChunk.extend({ type: z.literal("write") }),
   z.object({ type: z.literal("read"), sha256: Sha256, offset: z.int().min(0) }),
   /**
@@ -22,9 +23,11 @@ export const NodeRequest = z.discriminatedUnion("type", [
   /** Restarts the node to run the staged executable on trial, without installing it. */
   z.object({ type: z.literal("try"), id: z.string(), version: z.string(), timeoutMs: z.number() }),
   /**
-   * Tells the node to install the version that it is running on trial. `isSoaked` means that the node has stayed ready
-   * for the required soak time. Leaders of earlier releases do not wait, and omit `isSoaked`. In that case the node
-   * times the soak itself, and ignores the request until the soak is over.
+   * Tells the node to install the version that it is running on trial. The node must first have stayed ready for a
+   * minimum period, called the soak time. The leader sets `isSoaked` to report that this period has passed.
+   *
+   * A leader that runs an older release does not wait, and omits `isSoaked`. The node then measures the soak time
+   * itself, and ignores the request until that time has passed.
    */
   z.object({
     type: z.literal("confirm"),
@@ -52,13 +55,16 @@ export const NodeStatus = z.object({
    * this version is allowed even if `blocker` is set.
    */
   replacement: z.string().optional(),
+  // The version that a "stage" request has unpacked.
   staged: z.string().optional(),
+  // The version that the node can roll back to.
   previous: z.string().optional(),
   /**
-   * How often this version has crashed since it was installed. Set only shortly after an upgrade, while crashes can
-   * still trigger an automatic rollback.
+   * How many times this version has crashed since it was installed. Set only shortly after an upgrade, while crashes
+   * can still trigger an automatic rollback.
    */
   crashes: z.number().optional(),
+  // The node's current or most recent upgrade attempt.
   attempt: z
     .object({
       id: z.string(),
@@ -68,7 +74,7 @@ export const NodeStatus = z.object({
       isUntried: z.boolean().optional(),
     })
     .optional(),
-  /** The chunk that `read` requested, in base64, or the architecture that `inspect` found. */
+  /** For a "read" request, the chunk in base64. For an "inspect" request, the archive's architecture. */
   data: z.string().optional(),
 });
 export type NodeStatus = z.infer<typeof NodeStatus>;
@@ -82,8 +88,8 @@ export interface Installation {
 }
 
 /**
- * The RPC operation for these requests. Only servers may call it, so that administrators cannot bypass the upgrade
- * service's checks.
+ * The RPC operation for these requests. Only control-plane servers may call it, so that administrators cannot bypass
+ * the upgrade service's checks.
  */
 export const upgradeOperation = {
   name: "upgrade",

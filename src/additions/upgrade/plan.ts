@@ -1,4 +1,8 @@
-/** Checks every node and every archive, and decides what an upgrade or a rollback does to each node. */
+/**
+ * Checks every node and every uploaded release archive, and decides what an upgrade or a rollback does to each node. In
+ * a node's plan, `from` is the current version, `to` is the target version, and `origin` is the version that a later
+ * rollback would restore.
+ */
 import { checkVersion } from "../../client/stored_formats.ts";
 import { describeError } from "../../env/log.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
@@ -28,7 +32,7 @@ async function collectStatuses(cluster: UpgradeCluster): Promise<Report[]> {
 
 const architectureOf = (status: NodeStatus) => status.architecture ?? "amd64";
 
-/** Plans an upgrade. `archiveServer` is the name of the server that stores the uploaded archives. */
+/** Plans an upgrade. `archiveNodeName` is the node that stores the uploaded archives. */
 export async function planUpgrade(
   cluster: UpgradeCluster,
   archiveServer: string,
@@ -41,8 +45,8 @@ export async function planUpgrade(
   for (const { sha256, size } of uploaded) {
     const inspectedArchitecture =
       archiveNodeStatus.architecture && (await cluster.call(archiveNode, { type: "inspect", sha256 })).data;
-    // If the architecture is unknown, assume that it matches this server's. Staging fails later if the executable does
-    // not run.
+    // If the archive's architecture is unknown, assume that it matches `archiveNode`. If that guess is wrong, the node
+    // rejects the executable later, when it fails to run.
     const architecture = inspectedArchitecture ?? architectureOf(archiveNodeStatus);
     if (archives.has(architecture))
       throw conflictError(
@@ -54,8 +58,8 @@ export async function planUpgrade(
     `it needs an archive for ${architecture}, but got only ${[...archives.keys()].join(" and ")}; specify wherry-VERSION-linux-${architecture}.tar.xz`;
   const reports = await collectStatuses(cluster);
   const archive = archives.get(architectureOf(archiveNodeStatus));
-  // The new version is known only by running the executable. Have the server that stores the archives unpack ("stage")
-  // the one for its own architecture.
+  // The only way to learn the new version is to run the executable. A "stage" request makes `archiveNode` unpack the
+  // executable and report its version.
   const version = archive && (await cluster.call(archiveNode, { type: "stage", archive })).staged;
 
   const problems: string[] = [];
@@ -67,7 +71,8 @@ export async function planUpgrade(
     }
     const [from, architecture] = [status.version, architectureOf(status)];
     if (from === version) {
-      // An earlier run of this upgrade may have changed the node.
+      // The node already runs the new version. If an earlier run of this upgrade installed it, keep the original
+      // version from that run, so that the node can still be rolled back.
       const origin = lastUpgrade?.version === version ? versionBeforeUpgrade(lastUpgrade, node.name, status) : null;
       nodes.push({ ...node, from, to: from, state: "unchanged", architecture, origin });
       continue;
@@ -97,6 +102,8 @@ export async function planRollback(cluster: UpgradeCluster, lastUpgrade: Upgrade
     if (originalVersion === null || from !== version)
       return status === undefined ? [] : [{ ...unchanged, origin: null }];
     if (status === undefined) return [{ ...unchanged, skipped: `it is unreachable (${describeError(error)})` }];
+    // `previous` is the version of the executable that the node saved for a rollback. `replacement` is the version of
+    // the installed executable, if that file was replaced while the node was running.
     if (status.previous !== originalVersion && status.replacement === originalVersion)
       return [{ ...unchanged, skipped: `${originalVersion} is already installed there; restart Wherry to use it` }];
     if (status.previous !== originalVersion)
@@ -133,6 +140,7 @@ function versionBeforeUpgrade(lastUpgrade: Upgrade, name: string, status: NodeSt
   return node.state === "pending" || node.state === "staged" ? null : node.from;
 }
 
+/** Returns why the node cannot switch to version `to`. Nothing blocks the switch if that version is already on disk. */
 const blockerOf = ({ blocker, replacement }: NodeStatus, to: string) => (replacement === to ? undefined : blocker);
 
 const nodesNotReadyError = (verb: string, problems: string[]) =>

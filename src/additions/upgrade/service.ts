@@ -1,4 +1,7 @@
-/** Accepts an archive, checks every node and records the upgrade, which the leader then performs. */
+/**
+ * Implements the upgrade API: accepts a release archive, checks every node, and stores the upgrade plan. The leader
+ * then performs the upgrade.
+ */
 import { rfc3339, sleep } from "../../env/clock.ts";
 import { type Random, uuid } from "../../env/random.ts";
 import type { UpgradeCluster } from "./cluster.ts";
@@ -48,8 +51,8 @@ export function upgradeService(cluster: UpgradeCluster, random: Random): Upgrade
         };
         if (await cluster.save(upgrade, revision)) return upgrade;
       } catch (error) {
-        // Delete the uploaded archive, but only if no upgrade is running: another client may have started one that
-        // needs it.
+        // Delete the uploaded archive, unless another client has started an upgrade in the meantime. That upgrade may
+        // need the archive.
         if (archive !== undefined)
           await loadUnlessRunning()
             .then(() => cluster.call({ name: archive.node, role: "server" }, { type: "discard" }))
@@ -62,8 +65,8 @@ export function upgradeService(cluster: UpgradeCluster, random: Random): Upgrade
 }
 
 /**
- * Returns the upgrade with nodes marked as failed if they rolled themselves back after it finished. The stored state
- * does not record such rollbacks.
+ * A node can roll itself back after the upgrade has finished, and the stored state does not record that. This function
+ * queries the nodes, and returns the upgrade with such nodes marked as failed.
  */
 async function withLaterRollbacks(cluster: UpgradeCluster, upgrade: Upgrade): Promise<Upgrade> {
   if (isRunning(upgrade) || upgrade.archive === undefined) return upgrade;

@@ -21,8 +21,8 @@ export const ArchiveChunk = ArchiveInfo.extend({
   /** The chunk's bytes, encoded as base64. */
   data: z.string(),
   /**
-   * The node that stores the archive, as returned for the first chunk. This lets the client send later chunks to any
-   * server.
+   * The node that stores the archive. The client copies it from the response to the first chunk, and can then send the
+   * later chunks through any server.
    */
   node: z.string().optional(),
   /**
@@ -35,11 +35,12 @@ export type ArchiveChunk = z.infer<typeof ArchiveChunk>;
 
 const UploadedArchive = ArchiveInfo.extend({ node: z.string() });
 
+/** The default soak time: how long an upgraded node must stay ready before the upgrade continues. */
 export const defaultSoakSeconds = 20;
 
 /**
- * Returns the soak time (how long an upgraded node must stay ready) for an upgrade that an older release started. Older
- * releases do not extend the timeout by the soak time, so the soak time must fit within `timeoutMs`.
+ * Returns the soak time to use if an older Wherry release started the upgrade. Older releases allow no extra time for
+ * the soak, so it must fit within `timeoutMs`.
  */
 export const legacySoakTimeMs = (timeoutMs: number): number => Math.min(defaultSoakSeconds * 1000, timeoutMs / 3);
 
@@ -67,14 +68,20 @@ export type UpgradeRequest = z.infer<typeof UpgradeRequest>;
 
 const NodeProgress = z.looseObject({
   name: z.string(),
+  // A server is a control-plane node, a witness is a vote-only Raft member, and an agent is a worker node.
   role: z.enum(["server", "witness", "agent"]),
+  // `from` and `to` are the node's versions before and after this upgrade or rollback.
   from: z.string(),
   to: z.string(),
+  // "staged" means that the node has unpacked the new executable, but has not restarted yet.
   state: z.enum(["pending", "staged", "restarting", "done", "unchanged", "failed"]),
   architecture: z.string().optional(),
   /** The archive for this node, if it differs from `Upgrade.archive`. */
   archive: ArchiveInfo.optional(),
-  /** The version that a rollback returns this node to, or null if no upgrade changed it. Earlier releases omit it. */
+  /**
+   * The version that a rollback restores on this node, or null if the node was not upgraded. Older releases omit this
+   * field.
+   */
   origin: z.string().nullable().optional(),
   /**
    * The reason why a rollback skipped this node. The state stays "unchanged", because older releases reject unknown

@@ -15,8 +15,8 @@ export interface AdmissionRequest {
   /** The kind of the resource in the URL. For a subresource, it is the parent's kind. */
   readonly kind: AnyKind;
   /**
-   * The kind in the URL. Set only if the request was converted to another API version for a webhook or policy, in which
-   * case `kind` is the converted version. See request_versions.ts.
+   * The kind that the client originally requested. Set only if the request was converted to another API version for a
+   * webhook or policy. `kind` is then the converted version. See request_versions.ts.
    */
   readonly requestKind?: AnyKind;
   readonly operation: "CREATE" | "UPDATE" | "DELETE" | "CONNECT";
@@ -34,8 +34,8 @@ export interface AdmissionRequest {
   /** The stored object before this request. Absent for CREATE and CONNECT. */
   readonly old: StoredObject | undefined;
   /**
-   * Store comparisons that the admission decision depends on. They are added to the write's transaction. If a
-   * comparison fails, admission runs again, so plugins must be idempotent.
+   * Preconditions on stored data that the admission decision depends on, like the compares of an etcd transaction. They
+   * are added to the write's transaction. If a precondition fails, admission runs again, so plugins must be idempotent.
    */
   readonly storeComparisons: Compare[];
   /** Warnings for the client. Duplicates are removed later. */

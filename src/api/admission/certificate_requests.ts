@@ -14,7 +14,7 @@ const mastersInDer = ["\f", "\x13"].map((type) => `\x06\x03\x55\x04\x0a${type}\x
 /**
  * Records the requesting user in a CertificateSigningRequest (CSR), and implements these Kubernetes plugins:
  * - CertificateApproval: approving requires the verb `approve` on the CSR's signer.
- * - CertificateSigning: setting the certificate or a failure requires the verb `sign`.
+ * - CertificateSigning: setting the issued certificate or a Failed condition requires the verb `sign`.
  * - CertificateSubjectRestriction: client certificates for system:masters, which bypasses RBAC, are rejected.
  */
 export class CertificateRequests implements AdmissionPlugin {
@@ -46,8 +46,8 @@ export class CertificateRequests implements AdmissionPlugin {
   }
 
   /**
-   * Checks that the user has the verb `attest` on the ClusterTrustBundle's signer. Updates that leave the spec, labels
-   * and annotations unchanged, such as the garbage collector's, are exempt.
+   * Checks that the user has the verb `attest` on the ClusterTrustBundle's signer. An update is exempt if it leaves the
+   * spec, labels and annotations unchanged, as when the garbage collector removes a finalizer.
    */
   #validateBundle({ kind, name, identity, object, old }: AdmissionRequest): void {
     const signer = signerOf(object);
@@ -98,7 +98,7 @@ export class CertificateRequests implements AdmissionPlugin {
     );
   }
 
-  /** Checks the permission for the signer or for its entire domain, such as "example.com/*". */
+  /** Whether the user has `verb` on the signer, or on the signer's entire domain, such as "example.com/*". */
   #isAllowed(identity: Identity, verb: string, signer: string): boolean {
     const names = [signer, `${signer.split("/")[0]}/*`];
     return names.some(

@@ -68,6 +68,7 @@ describe("a PersistentVolumeClaim", () => {
       {
         metadata: { name, annotations: { "storageclass.kubernetes.io/is-default-class": String(isDefault) } },
         provisioner: "example.com/x",
+        // Only the class named "grows" allows expansion.
         allowVolumeExpansion: name === "grows",
       },
       { namespace: undefined },

@@ -5,8 +5,8 @@ import type { ObjectStorage } from "../registry/storage/object_storage.ts";
 import type { AdmissionPlugin, AdmissionRequest } from "./admission.ts";
 
 /**
- * Rejects the creation of a custom resource if its CRD is deleted or terminating. The write is conditional on the CRD's
- * revision, so that no object is created while the CRD is being deleted.
+ * Rejects the creation of a custom resource if its CRD is deleted or terminating. To close the race with a concurrent
+ * deletion, the store accepts the write only if the CRD has not changed since this check.
  */
 export class CustomResourceLifecycle implements AdmissionPlugin {
   readonly name = "CustomResourceLifecycle";

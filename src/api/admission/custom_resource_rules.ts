@@ -8,8 +8,8 @@ import { loadSchemaCompiler } from "../schema_compiler.ts";
 import type { AdmissionPlugin, AdmissionRequest } from "./admission.ts";
 
 /**
- * Validates the regular expressions and CEL rules in a CRD's schemas. This is an admission plugin because the schema
- * compiler is loaded asynchronously, and a kind's own validation must be synchronous.
+ * Validates the regular expressions and CEL rules in a CRD's schemas. The regular CRD validation cannot do this,
+ * because it is synchronous, and the schema compiler is loaded asynchronously.
  */
 export class CustomResourceRules implements AdmissionPlugin {
   readonly name = "CustomResourceRules";

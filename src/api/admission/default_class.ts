@@ -6,7 +6,10 @@ import type { AdmissionPlugin, AdmissionRequest } from "./admission.ts";
 /** Describes how a resource refers to its class, and how a class is marked as the default. */
 export interface DefaultClassConfig {
   readonly pluginName: string;
-  /** The resource as "PLURAL.GROUP", such as "persistentvolumeclaims." or "ingresses.networking.k8s.io". */
+  /**
+   * The resource as "PLURAL.GROUP", such as "ingresses.networking.k8s.io". The core group's name is empty, so its
+   * resources end with a dot.
+   */
   readonly resource: string;
   /** The spec field that holds the class name. */
   readonly classNameField: string;
@@ -54,7 +57,7 @@ export class DefaultClass implements AdmissionPlugin {
     const { resource, classNameField, legacyAnnotation } = this.#config;
     if (operation !== "CREATE" || subresource !== undefined || `${kind.plural}.${kind.group}` !== resource) return;
     const spec = object?.spec;
-    // An empty name explicitly requests no class.
+    // Keep any class name that is already set. This includes "", which explicitly requests no class.
     if (
       !isRecord(spec) ||
       spec[classNameField] !== undefined ||

@@ -23,7 +23,10 @@ const environment = new Environment({
 });
 
 const maxCost = 1_000_000;
-/** Maximum sizes for cost estimation: 63 for a driver name, 64 for an attribute value, and 32 for a map. */
+/**
+ * Returns the size range of the value at a CEL path, for cost estimation. A driver name has up to 63 characters, an
+ * attribute value has up to 64 characters, and a map has up to 32 entries.
+ */
 const sizes: Sizes = ([, field, domain, name]) => {
   if (field === "driver") return { min: 0, max: 63 };
   return { min: 0, max: domain !== undefined && name !== undefined ? 64 : 32 };

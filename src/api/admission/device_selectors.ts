@@ -11,7 +11,7 @@ export function deviceSelectors(value: unknown, path = ""): DeviceSelector[] {
   if (!isRecord(value)) return [];
   return Object.entries(value).flatMap(([name, inner]) => {
     const fieldPath = path === "" ? name : `${path}.${name}`;
-    // Metadata and opaque driver parameters are not selectors.
+    // Skip metadata and opaque driver parameters. They may contain a `cel` key, but it is not a selector.
     if (name === "metadata" || name === "parameters") return [];
     if (name !== "cel" || !isRecord(inner) || typeof inner.expression !== "string")
       return deviceSelectors(inner, fieldPath);

@@ -130,7 +130,10 @@ function amountProblems(item: LimitRangeItem, amounts: Amounts): string[] {
   ];
 }
 
-/** Returns a message for each resource that is below the LimitRange's minimum. The messages match Kubernetes'. */
+/**
+ * Returns a message for each resource that is below the LimitRange's minimum. The messages are the same as in
+ * Kubernetes.
+ */
 function minProblems({ type, min }: LimitRangeItem, amounts: Amounts): string[] {
   return [...quantitiesOf(min)].flatMap(([name, bound]) => {
     const text = `minimum ${name} usage per ${type} is ${formatQuantity(bound)}`;
@@ -156,7 +159,10 @@ function maxProblems(
   });
 }
 
-/** Describes each amount that violates the bound, such as "request is 5Gi". */
+/**
+ * Describes each request or limit that violates `bound`, such as "request is 5Gi". Pass -1 as `violatingSign` if
+ * `bound` is a minimum, and 1 if it is a maximum.
+ */
 function describeViolations(
   name: string,
   bound: Quantity,

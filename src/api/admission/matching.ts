@@ -20,23 +20,24 @@ type Rule = DeepReadonly<RuleWithOperations & Pick<NamedRuleWithOperations, "res
 type Selector = DeepReadonly<LabelSelector> | undefined;
 
 /**
- * The identity that Wherry uses to prepare a store restored from a backup, before the API listens. It bypasses
- * webhooks, because at that point no webhook server can run, and no client can delete a webhook configuration. The
- * identity is compared by reference, so a client cannot obtain it through credentials or impersonation.
+ * The identity that Wherry uses to prepare a cluster after restoring it from a backup. This happens before the API
+ * accepts connections, so webhook pods cannot run yet, and no user can delete a webhook that blocks the restore. This
+ * identity therefore bypasses webhooks. It is compared by object reference, so a client cannot obtain it through
+ * credentials or impersonation.
  */
 export const takeoverIdentity: Identity = { name: "system:wherry", groups: ["system:masters", "system:authenticated"] };
 
 /**
- * Whether the request bypasses webhooks and policies. As in Kubernetes, changes to their own configuration are exempt,
- * so that a faulty webhook or policy can always be removed.
+ * Whether the request bypasses webhooks and policies. As in Kubernetes, changes to webhook configurations and policies
+ * are exempt, so that a faulty webhook or policy can always be removed.
  */
 export function isExempt({ kind, identity }: Pick<AdmissionRequest, "kind" | "identity">): boolean {
   return kind.group === registrationGroup || identity === takeoverIdentity;
 }
 
 /**
- * Returns the version of the resource that the rules match, or undefined if none does. The request's own version is
- * preferred. With matchPolicy Equivalent, the first other matching version is used.
+ * Returns the request's kind in the API version that the rules match, or undefined if they match no version. The
+ * request's own version is tried first. With matchPolicy Equivalent, the resource's other versions are tried next.
  */
 export function matchedVersion(
   rules: readonly Rule[],
@@ -79,8 +80,8 @@ function includesOrWildcard(list: readonly string[], wanted: string): boolean {
 }
 
 /**
- * Returns the API version in which a policy or binding matches the request, or undefined if it does not match. Throws
- * NotFound if a namespace selector is set and the namespace does not exist.
+ * Returns the request's kind in the API version that a policy or binding matches, or undefined if there is no match.
+ * Throws NotFound if a namespace selector is set and the namespace does not exist.
  */
 export async function matchesResources(
   match: DeepReadonly<MatchResources> | undefined,

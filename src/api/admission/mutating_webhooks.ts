@@ -11,9 +11,9 @@ import type { Hook, WebhookSource } from "./webhook_source.ts";
 import type { Webhooks } from "./webhooks.ts";
 
 /**
- * Calls mutating webhooks in order, so that each webhook sees the changes of the previous ones. If a webhook changes
- * the object, all mutating plugins run a second time (a second "round"). In that round, a webhook is called again only
- * if its reinvocationPolicy is IfNeeded and the object changed after its first call.
+ * Calls mutating webhooks in order, so that each webhook sees the earlier webhooks' changes. If a webhook changes the
+ * object, all mutating plugins run in a second pass. In that pass, a webhook is called again only if its
+ * reinvocationPolicy is IfNeeded and the object changed after its first call.
  */
 export class MutatingWebhooks implements AdmissionPlugin {
   readonly name = "MutatingAdmissionWebhook";
@@ -37,6 +37,7 @@ export class MutatingWebhooks implements AdmissionPlugin {
     const round = this.#reinvocation.begin(request);
     for (const [index, hook] of this.#source.hooks().entries()) {
       if (!round.shouldRun(hook)) continue;
+      // If the webhook matches, this is the request converted to the API version that the webhook expects.
       const convertedRequest = await this.#webhooks.match(hook, request);
       if (convertedRequest === undefined) continue;
       const verdict = await this.#webhooks.call(hook, convertedRequest, true);

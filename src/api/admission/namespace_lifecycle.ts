@@ -8,9 +8,9 @@ const namespaces = { group: "", plural: "namespaces" };
 const undeletableNamespaces: readonly string[] = ["default", "kube-system", "kube-public"];
 
 /**
- * Rejects creating objects in a missing or terminating namespace, and deleting system namespaces. The write is
- * conditional on the namespace's revision, so that no object is created in a namespace that concurrently becomes
- * Terminating.
+ * Rejects the creation of objects in a missing or terminating namespace, and the deletion of system namespaces. A
+ * namespace may start terminating right after this check, so the store accepts the write only if the namespace has not
+ * changed since.
  */
 export class NamespaceLifecycle implements AdmissionPlugin {
   readonly name = "NamespaceLifecycle";

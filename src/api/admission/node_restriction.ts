@@ -14,7 +14,7 @@ import { equalJson, type Fields } from "../registry/object.ts";
 import type { AdmissionPlugin, AdmissionRequest } from "./admission.ts";
 import { nodeRequestProblem } from "./certificate_requests.ts";
 
-/** Limits a node to modifying its own Node, Lease and pods. The messages match Kubernetes'. */
+/** Limits a node to modifying its own Node, Lease and pods. The error messages are the same as in Kubernetes. */
 export class NodeRestriction implements AdmissionPlugin {
   readonly name = "NodeRestriction";
   readonly #index: NodeIndex;
@@ -49,7 +49,8 @@ export class NodeRestriction implements AdmissionPlugin {
       case "certificates.k8s.io/certificatesigningrequests":
         return operation === "CREATE" ? nodeRequestProblem(node, request.object) : undefined;
       case "/persistentvolumeclaims":
-        // A Wherry agent (worker node) also provisions local volumes. The AgentRestriction plugin limits those writes.
+        // A Wherry agent (worker node) also writes PVCs, because it provisions local volumes. The AgentRestriction
+        // plugin checks those writes instead.
         if (agentNameOf(request.identity) !== undefined) return undefined;
         return subresource === "status" ? undefined : "may only update PVC status";
       case "coordination.k8s.io/leases":
@@ -141,8 +142,8 @@ function newPodProblem(quotedNode: string, node: string, pod: DeepReadonly<Pod>)
 function nodeProblem(quotedNode: string, { operation, object, old, identity }: AdmissionRequest): string | undefined {
   if (operation === "DELETE" || object === undefined) return undefined;
   const [node, before] = [object as Node, old as DeepReadonly<Node> | undefined];
-  // A kubelet may not change taints. A Wherry agent may change the taints that it declared with --node-taint, because
-  // the agent applies that flag at every start.
+  // A kubelet may not change taints. A Wherry agent reapplies its --node-taint flags at every start, so it may change
+  // the taints that come from those flags.
   const isTaintChangeAllowed = (from: DeepReadonly<Node>) =>
     agentNameOf(identity) === undefined
       ? equalJson(node.spec?.taints ?? [], from.spec?.taints ?? [])

@@ -6,8 +6,8 @@ import { newPodSpec } from "./new_pod.ts";
 const notReadyTaint = { key: "node.kubernetes.io/not-ready", effect: "NoSchedule" };
 
 /**
- * Adds the default not-ready and unreachable tolerations to new pods, which limit how long a pod stays on a failed
- * node. This is an admission plugin so that webhooks see the tolerations.
+ * Adds the default not-ready and unreachable tolerations to new pods. These tolerations limit how long a pod stays on a
+ * failed node. They are added during admission, so that webhooks see them.
  */
 export const defaultTolerationSeconds = (seconds: TolerationSeconds | undefined): AdmissionPlugin => ({
   name: "DefaultTolerationSeconds",

@@ -42,6 +42,7 @@ import { Webhooks } from "./webhooks.ts";
 
 export interface PluginOptions {
   readonly storage: ObjectStorage;
+  /** Delivers the watch events that keep the plugins' caches up to date. */
   readonly hub: WatchHub;
   readonly clock: Clock;
   readonly random: Random;
@@ -92,7 +93,7 @@ export function standardPlugins(
   ];
 }
 
-/** Loads CEL when the first match condition is evaluated. */
+/** Returns an evaluator for the matchConditions of webhooks, which loads the CEL library on first use. */
 function matchConditions(storage: ObjectStorage, authorizer: Authorizer): MatchConditions {
   let evaluator: Promise<MatchConditions> | undefined;
   return {

@@ -12,9 +12,13 @@ import type { ObjectStorage } from "../registry/storage/object_storage.ts";
 import { type AdmissionPlugin, type AdmissionRequest, admissionForbidden } from "./admission.ts";
 
 /**
- * Implements NodeRestriction for PodCertificateRequests, so that signers can trust their fields. A node's request must
- * name the node itself, one of its pods, that pod's service account, and a signer that appears in the pod's projected
- * volumes. The UIDs in the request must match the stored objects.
+ * Implements NodeRestriction for PodCertificateRequests, so that signers can trust the fields of these requests. A
+ * request from a node must name:
+ * - the node itself
+ * - a pod on that node, and the pod's ServiceAccount
+ * - a signer that appears in the pod's projected volumes
+ *
+ * The UIDs in the request must match the stored objects.
  */
 export class PodCertificateRestriction implements AdmissionPlugin {
   readonly name = "PodCertificateRestriction";
@@ -64,7 +68,7 @@ export class PodCertificateRestriction implements AdmissionPlugin {
         return `PodCertificateRequest for pod ${podName} names ${what} UID "${uid}", which is not the UID of the current ${what}`;
     const sources = (pod.spec.volumes ?? []).flatMap(({ projected }) => projected?.sources ?? []);
     if (sources.some(({ podCertificate }) => podCertificate?.signerName === spec.signerName)) return undefined;
-    // The pod does not mount this signer, but RBAC can still allow the node to request it.
+    // None of the pod's volumes names this signer, but RBAC can still allow the node to use the signer.
     const verb = "request-serviceaccounts-podcertificate-signer";
     const resource = spec.signerName.replaceAll("/", ":");
     const { group } = podCertificateRequestKind;

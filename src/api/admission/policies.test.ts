@@ -4,7 +4,6 @@ import { rejectionOf, TestCluster, valueAt } from "../registry/cluster.test_supp
 import type { AdmissionRequest } from "./admission.ts";
 
 let cluster: TestCluster;
-/** The audit annotations of the last request. */
 let auditAnnotationsOfLastRequest: AdmissionRequest["auditAnnotations"];
 
 beforeEach(async () => {

@@ -2,14 +2,13 @@ import { copyJson, equalJson } from "../registry/object.ts";
 import type { AdmissionRequest } from "./admission.ts";
 
 /**
- * Mutating admission runs in up to two passes ("rounds"). This class tracks which webhooks or policies (`Mutator`) run
- * again in the second round. A webhook or policy runs again if its reinvocationPolicy is IfNeeded and the object
- * changed after its first call.
+ * Mutating admission runs in up to two passes. This class tracks which mutators (webhooks or policies) run again in the
+ * second pass. A mutator runs again if its reinvocationPolicy is IfNeeded and the object changed after its first call.
  */
 export class ReinvocationState<Mutator> {
   readonly #rounds = new WeakMap<AdmissionRequest, Round<Mutator>>();
 
-  /** Starts a round. Call its `end` method after the last webhook or policy. */
+  /** Starts a pass, and returns the request's tracker. Call `endPass` on the tracker after the last mutator. */
   begin(request: AdmissionRequest): Round<Mutator> {
     const round = this.#rounds.get(request) ?? new Round<Mutator>(request);
     this.#rounds.set(request, round);
@@ -20,9 +19,10 @@ export class ReinvocationState<Mutator> {
 
 class Round<Mutator> {
   readonly #request: AdmissionRequest;
+  /** The mutators that have run and whose reinvocationPolicy is IfNeeded. */
   readonly #reinvocable = new Set<Mutator>();
   readonly #dueForReinvocation = new Set<Mutator>();
-  /** The object at the end of the previous round. */
+  /** The object at the end of the previous pass. */
   #previousObject: unknown;
 
   constructor(request: AdmissionRequest) {
@@ -31,12 +31,12 @@ class Round<Mutator> {
 
   begin(): void {
     const { reinvocation, object } = this.#request;
-    // If another plugin changed the object after the first round, every IfNeeded webhook or policy runs again.
+    // If another plugin changed the object after the first pass, every IfNeeded webhook or policy runs again.
     if (reinvocation.isSecondPass && !equalJson(this.#previousObject, object))
       for (const mutator of this.#reinvocable) this.#dueForReinvocation.add(mutator);
   }
 
-  /** Whether the webhook or policy should run in this round. */
+  /** Whether the webhook or policy should run in this pass. */
   shouldRun(mutator: Mutator): boolean {
     return !this.#request.reinvocation.isSecondPass || this.#dueForReinvocation.has(mutator);
   }

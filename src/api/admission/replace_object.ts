@@ -11,6 +11,7 @@ import type { AdmissionRequest } from "./admission.ts";
 export function replaceObject(request: AdmissionRequest, patched: unknown): boolean {
   const { object, kind, objectKind } = request;
   if (object === undefined || !isRecord(patched)) throw new Error("the patch result is not an object");
+  // `objectKind` is set if the request is for a subresource that has its own kind, such as Scale.
   const result = objectKind
     ? patched
     : withAllowedChanges(request, object, checkBody(kind, patched, "Ignore", [], request.warnings));

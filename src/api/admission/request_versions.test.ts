@@ -15,7 +15,7 @@ beforeEach(async () => {
 });
 
 const rule = { operations: ["*"], apiGroups: ["events.k8s.io"], apiVersions: ["v1"], resources: ["events"] };
-/** Creates an Event through core/v1, whose "message" field is "note" in events.k8s.io/v1. */
+/** Creates an Event through core/v1. In events.k8s.io/v1, the `message` field is called `note`. */
 const createEvent = (message: string) =>
   cluster.create("events", {
     metadata: { name: message },

@@ -6,13 +6,14 @@ import { replaceObject } from "./replace_object.ts";
 /** Converts requests for webhooks and policies that match another version of the resource (matchPolicy Equivalent). */
 
 /**
- * Converts the request's objects to the API version of `kind`, if they have another version. Throws if the conversion
+ * Returns the request with its new and old objects converted to the API version of `kind`. Throws if the conversion
  * fails.
  */
 export async function convertRequest(request: AdmissionRequest, kind: AnyKind): Promise<AdmissionRequest> {
   if (kind === request.kind) return request;
   const versionedRequest = { ...request, kind, requestKind: request.kind };
-  // Subresource kinds such as Scale do not depend on the parent's version.
+  // A subresource with its own kind (`objectKind`), such as Scale, needs no conversion, because it does not depend on
+  // the parent's API version.
   if (request.objectKind !== undefined) return versionedRequest;
   const { object, old } = request;
   const [convertedObject, convertedOld] = await Promise.all([

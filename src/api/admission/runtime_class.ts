@@ -5,7 +5,7 @@ import type { WatchedObjects } from "../registry/watch/watched_objects.ts";
 import { type AdmissionPlugin, type AdmissionRequest, admissionForbidden } from "./admission.ts";
 import { newPodSpec } from "./new_pod.ts";
 
-/** Copies the overhead and scheduling constraints from a pod's RuntimeClass. */
+/** Copies the overhead and scheduling constraints from a new pod's RuntimeClass to the pod. */
 export class RuntimeClassAdmission implements AdmissionPlugin {
   readonly name = "RuntimeClass";
   readonly #classes: WatchedObjects;

@@ -11,15 +11,18 @@ import type { AdmissionPlugin, AdmissionRequest } from "./admission.ts";
 const serviceAccounts = { group: "", plural: "serviceaccounts" };
 
 /**
- * The name prefix and mount path of the token volume. They match Kubernetes', because clients in pods depend on them.
+ * The name prefix and mount path of the token volume. Clients in pods depend on them, so they are the same as in
+ * Kubernetes.
  */
 const volumePrefix = "kube-api-access-";
 const mountPath = "/var/run/secrets/kubernetes.io/serviceaccount";
 
 /**
  * Checks that a pod's ServiceAccount exists, copies the account's imagePullSecrets to the pod, and mounts a token
- * unless automountServiceAccountToken is false. The "default" ServiceAccount does not have to exist yet. A controller
- * creates it shortly after the namespace, and creating a namespace and a pod together should not fail.
+ * unless automountServiceAccountToken is false.
+ *
+ * The "default" ServiceAccount may be missing, because a controller creates it shortly after the namespace. Requiring
+ * it would reject a pod that is created right after its namespace.
  */
 export class ServiceAccountAdmission implements AdmissionPlugin {
   readonly name = "ServiceAccount";

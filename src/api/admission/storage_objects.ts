@@ -5,8 +5,8 @@ import type { WatchedObjects } from "../registry/watch/watched_objects.ts";
 import { type AdmissionPlugin, type AdmissionRequest, admissionForbidden } from "./admission.ts";
 
 /**
- * The finalizers that protect PVCs and PVs from deletion while they are in use. The storage protection controller
- * removes the finalizers.
+ * The finalizers that protect PVCs and PVs from deletion while they are in use, keyed by "PLURAL.GROUP" (the core group
+ * is empty). The storage protection controller removes the finalizers.
  */
 const protectionFinalizers: ReadonlyMap<string, string> = new Map([
   ["persistentvolumeclaims.", "kubernetes.io/pvc-protection"],

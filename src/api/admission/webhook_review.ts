@@ -84,7 +84,7 @@ export interface Verdict {
   readonly warnings: readonly string[];
 }
 
-/** Parses a webhook's response. Throws an Error with Kubernetes' message if it is invalid. */
+/** Parses a webhook's response. If the response is invalid, throws an Error with the same message as Kubernetes. */
 export function verdictOf(body: unknown, uid: string, version: ReviewVersion, mutating: boolean): Verdict {
   const parsed = reviewResponseSchema.safeParse(body);
   if (!parsed.success) throw new Error(z.prettifyError(parsed.error).replaceAll("\n", " "));

@@ -76,8 +76,8 @@ export class WebhookServer {
   }
 
   /**
-   * Builds a webhook entry that matches creates and updates of pods and ConfigMaps, and calls the path /NAME on this
-   * server.
+   * Builds an entry for a webhook configuration. The webhook matches CREATE and UPDATE requests for pods and
+   * ConfigMaps, and points to the path /NAME on this server.
    */
   webhook(name: string, overrides: object = {}): object {
     return {

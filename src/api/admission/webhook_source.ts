@@ -11,11 +11,15 @@ export interface Hook<Webhook = MutatingWebhook | ValidatingWebhook> {
   readonly webhook: Webhook;
 }
 
-/** Tracks the webhooks of all configurations of one kind, sorted by configuration name as in Kubernetes. */
+/**
+ * Watches either the mutating or the validating webhook configurations, and lists their webhooks. As in Kubernetes, the
+ * webhooks are ordered by configuration name.
+ */
 export class WebhookSource<Webhook extends MutatingWebhook | ValidatingWebhook> {
   readonly #kind: Kind<KubeObject & { webhooks?: Webhook[] | undefined }>;
   readonly #configurations: WatchedObjects;
   #hooks: readonly Hook<Webhook>[] = [];
+  /** The watch's change counter when `#hooks` was built, or -1 before it is first built. */
   #cachedVersion = -1;
 
   constructor(storage: ObjectStorage, hub: WatchHub, kind: Kind<KubeObject & { webhooks?: Webhook[] | undefined }>) {

@@ -20,7 +20,7 @@ export interface WebhookOptions {
   readonly client: WebhookClient;
   readonly random: Random;
   readonly log: Log;
-  /** If absent, a webhook with match conditions fails according to its failurePolicy. */
+  /** Evaluates matchConditions. If absent, every evaluation fails, and the webhook's failurePolicy applies. */
   readonly matchConditions?: MatchConditions | undefined;
 }
 
@@ -32,7 +32,10 @@ export class Webhooks {
     this.#options = options;
   }
 
-  /** Returns the request in the version that the webhook matches, or undefined if it does not match. */
+  /**
+   * If the webhook matches the request, returns the request converted to the API version that the webhook expects.
+   * Otherwise returns undefined.
+   */
   async match({ webhook }: Hook, request: AdmissionRequest): Promise<AdmissionRequest | undefined> {
     const { rules = [], matchConditions = [] } = webhook;
     const kind = matchedVersion(rules, request, webhook.matchPolicy, this.#options.kinds);
@@ -52,8 +55,8 @@ export class Webhooks {
   }
 
   /**
-   * Calls the webhook. Throws StatusError if it denies the request or the call fails (500). Returns undefined if the
-   * call fails and the failurePolicy is Ignore.
+   * Calls the webhook. Throws StatusError if the webhook denies the request. If the call itself fails, throws
+   * StatusError 500, or returns undefined if the failurePolicy is Ignore.
    */
   async call({ webhook }: Hook, request: AdmissionRequest, isMutating: boolean): Promise<Verdict | undefined> {
     const { name, sideEffects, timeoutSeconds = 10 } = webhook;

@@ -52,8 +52,8 @@ export class Aggregator {
   }
 
   /**
-   * Adds the extension servers' groups to `local`, which is this server's own response to GET /apis in the legacy or
-   * aggregated discovery format.
+   * Adds the extension servers' groups to `localResponse`, which is this server's own response to GET /apis. Both the
+   * legacy and the aggregated discovery formats are supported.
    */
   async withGroups(local: Response): Promise<Response> {
     const externalServices = this.#externalServices();
@@ -82,7 +82,10 @@ export class Aggregator {
     return jsonResponse(200, { ...object, groups }, contentType);
   }
 
-  /** Adds the extension servers' versions to the local response to GET /apis/GROUP, which may be a 404. */
+  /**
+   * Adds the extension servers' versions to `localResponse`, which is this server's own response to GET /apis/GROUP.
+   * That response is a 404 if only extension servers serve the group.
+   */
   async withVersions(name: string, local: Response): Promise<Response> {
     const externalServices = this.#externalServices().filter(({ spec }) => spec.group === name);
     if (externalServices.length === 0) return local;
@@ -143,7 +146,7 @@ export class Aggregator {
     return [apiService, { version, resources, freshness: isFresh ? "Current" : "Stale" }];
   }
 
-  /** Fetches a document through the cache. `read` extracts the part to cache. */
+  /** Fetches a document through the cache. `extract` selects the part of the document to cache. */
   async #fetchDocument(
     apiService: Observed<APIService>,
     path: string,
@@ -153,7 +156,7 @@ export class Aggregator {
     const now = this.#options.clock.monotonicMs();
     let cached = this.#documents.get(key);
     const available = apiService.status.conditions?.find(({ type }) => type === "Available");
-    // Do not wait for a server that control/extensions/api_service.ts has marked as unavailable.
+    // Do not contact a server whose Available condition is False, because that would only delay the response.
     if (available?.status === "False") return { value: cached?.lastValue, isFresh: false };
     const availableSince = available?.lastTransitionTime;
     if (cached === undefined || now - cached.fetchedAt > cacheTtlMs || cached.availableSince !== availableSince) {
@@ -170,7 +173,7 @@ export class Aggregator {
       cached.lastValue = await cached.valuePromise;
       return { value: cached.lastValue, isFresh: true };
     } catch {
-      // The APIService's Available condition reports the cause.
+      // Ignore the error, because the APIService's Available condition already reports it to users.
       return { value: cached.lastValue, isFresh: false };
     }
   }

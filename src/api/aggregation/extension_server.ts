@@ -50,7 +50,8 @@ export async function proxyToExtension(
 ): Promise<Response | ProtocolSwitch> {
   const url = new URL(request.url);
   const { origin, tls } = await connectionTo(options, apiService).catch((error: unknown) => {
-    // Do not return the Service's 404, because controllers would conclude that the requested object was deleted.
+    // If the Service is missing, return 503 instead of 404. A controller would take a 404 to mean that the object it
+    // requested was deleted.
     if (!isNotFound(error)) throw error;
     throw new StatusError(503, "ServiceUnavailable", `service unavailable: ${describeError(error)}`);
   });
@@ -140,6 +141,7 @@ async function fetchFromExtension<T>(
   const timeout = abortAfter(options.clock, requestTimeoutMs);
   try {
     const headers = new Headers({ accept: "application/json" });
+    // `repeated` holds headers that are sent once per value, instead of as one comma-separated list.
     const repeated = identityHeaders(aggregatorIdentity);
     const request = { url, method: "GET", headers, repeated, body: null, tls, signal: timeout.signal };
     return await read(await options.relay.send(request), url);

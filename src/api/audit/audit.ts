@@ -12,8 +12,9 @@ import { type AuditDecision, type AuditPolicy, evaluateAuditPolicy, type Stage }
 export interface AuditOptions {
   readonly clock: Clock;
   readonly policy: AuditPolicy;
+  /** The API core, which executes resource requests after the HTTP layer has decoded them. */
   readonly core: ApiCore;
-  /** Receives a line without its newline. Must not block. */
+  /** Writes one event to the audit log. The line has no trailing newline. This function must not block. */
   readonly write: (line: string) => void;
 }
 
@@ -49,7 +50,7 @@ export class Audit {
   }
 }
 
-/** One request's events. */
+/** Collects the details of one request, and emits an audit event at each stage. */
 export class AuditRecord {
   readonly #options: AuditOptions;
   readonly #decision: AuditDecision;

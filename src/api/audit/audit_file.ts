@@ -1,4 +1,4 @@
-/** Writes and rotates the audit log, with kube-apiserver's file names and retention. */
+/** Writes and rotates the audit log. File names and retention options are the same as in kube-apiserver. */
 import type { Clock } from "../../env/clock.ts";
 import type { Disk, DiskFile } from "../../env/disk.ts";
 import { describeError, type Log } from "../../env/log.ts";

@@ -50,8 +50,8 @@ export interface AuditDecision {
 const notAudited: AuditDecision = { level: "None", omitStages: new Set(), omitManagedFields: false };
 
 /**
- * Resources with credentials in their request or response bodies. Their bodies are never logged, regardless of the
- * policy.
+ * The resources whose request or response bodies contain credentials, as "GROUP/RESOURCE/SUBRESOURCE". These bodies are
+ * never logged, regardless of the policy.
  */
 const credentialResources: ReadonlySet<string> = new Set([
   "/secrets/",
@@ -99,8 +99,8 @@ function ruleMatches(rule: Rule, attributes: Attributes): boolean {
   );
 }
 
-// Whether a rule's resource pattern matches. Patterns look like "pods", "pods/log", "pods/*" or "*". A "*" before the
-// slash matches the named subresource of every resource.
+// Whether a rule's resource pattern matches. A pattern is "RESOURCE" or "RESOURCE/SUBRESOURCE", such as "pods" or
+// "pods/log". Either part can be the wildcard "*", and "*" alone matches everything.
 function resourceMatches(pattern: string, resource: string, subresource = ""): boolean {
   if (pattern === "*") return true;
   const [patternResource, patternSubresource] = pattern.split("/");

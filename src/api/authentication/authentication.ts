@@ -18,21 +18,22 @@ export interface AuthenticationOptions {
   /** Verifiers for tokens from external issuers. */
   readonly verifiers?: readonly TokenVerifier[];
   /**
-   * Whether the named server still runs an older Wherry release, which authenticates to other servers with a token.
-   * Default: always false.
+   * Whether the named control-plane server still runs an older Wherry release. Older releases use tokens to
+   * authenticate to other servers, and such a token is accepted only while this returns true. Default: always false.
    */
   readonly runsOlderRelease?: (name: string) => Promise<boolean>;
 }
 
-/**
- * Token authentication, and the request handlers (`procedures`) that depend on it, such as TokenReview and
- * TokenRequest.
- */
+/** The components of token authentication. */
 export interface Authentication {
   readonly issuer: string;
   readonly tokens: BearerTokens;
   readonly serviceAccountTokens: ServiceAccountTokens;
   readonly keys: SigningKeys;
+  /**
+   * The handlers for requests that return a result without storing an object, such as TokenReview and TokenRequest.
+   * They are keyed by "PLURAL.GROUP" or "PLURAL.GROUP/SUBRESOURCE".
+   */
   readonly procedures: Procedures;
   stop(): void;
 }

@@ -32,8 +32,8 @@ export class InvalidToken extends Error {
 /** Verifies one type of token. */
 export interface TokenVerifier {
   /**
-   * Verifies a token. Returns undefined for a token of another type. Throws InvalidToken unless the token is valid for
-   * at least one of `audiences`.
+   * Verifies a token. Returns undefined if this verifier does not handle the token's type. Throws InvalidToken if the
+   * token is invalid, or is not meant for any of `audiences`.
    */
   verify(token: string, audiences: readonly string[]): VerifiedToken | undefined | Promise<VerifiedToken | undefined>;
 }

@@ -21,7 +21,7 @@ export interface Jwt {
 interface Algorithm {
   readonly hash: string;
   readonly keyType: "rsa" | "ec";
-  /** The curve, as Node names it. */
+  /** The elliptic curve's name in node:crypto. */
   readonly curve?: string;
   readonly padding?: number;
 }
@@ -55,7 +55,7 @@ export function readJwt(token: string): Jwt | undefined {
       JSON.parse(decoder.decode(Uint8Array.fromBase64(part, { alphabet: "base64url" })));
     const [head, body] = [read(header), read(claims)];
     if (!isRecord(head) || !isRecord(body)) return undefined;
-    // No critical extensions are supported (RFC 7515, 4.1.11).
+    // Reject a token with a `crit` header, because no critical extensions are supported (RFC 7515, 4.1.11).
     if (head.crit !== undefined) return undefined;
     const bytes = Uint8Array.fromBase64(signature, { alphabet: "base64url" });
     return { header: head, claims: body, signingInput: `${header}.${claims}`, signature: bytes };
@@ -82,7 +82,7 @@ export function isSignedBy({ header, signingInput, signature }: Jwt, key: KeyObj
   }
 }
 
-/** Signs with ES256. `id` becomes the `kid` header. */
+/** Signs with ES256. `keyId` becomes the `kid` header. */
 export function signJwt(claims: Readonly<Fields>, key: KeyObject, id: string): string {
   const part = (value: unknown) => encoder.encode(JSON.stringify(value)).toBase64(base64url);
   const signingInput = `${part({ alg: "ES256", kid: id })}.${part(claims)}`;

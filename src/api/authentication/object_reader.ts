@@ -4,8 +4,8 @@ import { objectKey } from "../registry/storage/keys.ts";
 import { type ObjectStorage, storeUnavailable } from "../registry/storage/object_storage.ts";
 
 /**
- * Reads the objects that authentication depends on, such as ServiceAccounts and Secrets. Reads are local where
- * possible, because any request may trigger one.
+ * Reads the objects that authentication depends on, such as ServiceAccounts and Secrets. Any API request may need such
+ * a read, so this server's local copy of the store is used where possible.
  */
 export class ObjectReader {
   readonly #storage: ObjectStorage;
@@ -15,8 +15,9 @@ export class ObjectReader {
   }
 
   /**
-   * Gets an object of the core group from this server's local copy of the store. If the object is missing there, it may
-   * just have been created, so a linearizable read follows. Throws StatusError 503 if that read finds no quorum.
+   * Gets an object of the core API group from the local copy. If the object is not there, retries with a linearizable
+   * read, because a new object may not have been replicated yet. Throws StatusError 503 if that read fails for lack of
+   * a quorum.
    */
   async get(plural: string, namespace: string | undefined, name: string): Promise<StoredObject | undefined> {
     const key = objectKey({ group: "", plural }, namespace, name);

@@ -63,7 +63,7 @@ test("rejects a token with an invalid audience, issuer, signature or expiry", as
   expect(await verifier.verify(idToken({ iss: "https://else.example.com" }))).toBeUndefined();
   const otherKey = generateKeyPairSync("rsa", { modulusLength: 2048 }).privateKey;
   expect(identityOf({}, "k1", otherKey)).rejects.toThrow("signature");
-  // An unknown key triggers a fetch, but at a limited rate.
+  // An unknown key ID makes the verifier fetch the keys again, but at most once every 10 seconds.
   await identityOf({}, "k1");
   const before = fetched.length;
   for (let again = 0; again < 5; again++) expect(identityOf({}, "made-up")).rejects.toThrow("signature");

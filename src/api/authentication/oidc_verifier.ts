@@ -12,7 +12,10 @@ export interface OidcSettings {
   readonly issuerUrl: string;
   readonly clientId: string;
   readonly usernameClaim: string;
-  /** "-" disables the prefix. The default is the issuer URL followed by "#", or no prefix for the claim "email". */
+  /**
+   * The prefix for usernames, or "-" for no prefix. The default is the issuer URL followed by "#". If `usernameClaim`
+   * is "email", the default is no prefix.
+   */
   readonly usernamePrefix?: string | undefined;
   readonly groupsClaim?: string | undefined;
   readonly groupsPrefix: string;

@@ -7,9 +7,9 @@ const issuer = "wherry/server";
 const leewayMs = 60_000;
 
 /**
- * Verifies the tokens that servers running older Wherry releases use to call this server. Such a token grants the
- * ClusterRole wherry:servers. It is accepted only while the server in its `sub` claim still runs an older release, so
- * upgrading all servers invalidates all such tokens.
+ * Verifies legacy server-to-server tokens, which only older Wherry releases send. Such a token grants the ClusterRole
+ * wherry:servers. It is accepted only while the server named in its `sub` claim still runs an older release, so none is
+ * valid once all servers are upgraded.
  */
 export class ServerTokens implements TokenVerifier {
   readonly #keys: SigningKeys;

@@ -32,7 +32,10 @@ export interface TokenSpec {
   readonly account: NameAndUid;
   readonly audiences: readonly string[];
   readonly expirationSeconds: number;
-  /** The time after which the client should have refreshed the token, although it stays valid. */
+  /**
+   * After this many seconds, the client is expected to have refreshed the token. The token stays valid until it
+   * expires.
+   */
   readonly warnAfterSeconds?: number;
   readonly pod?: NameAndUid;
   readonly secret?: NameAndUid;

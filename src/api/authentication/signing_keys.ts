@@ -61,7 +61,7 @@ export interface SigningKeysOptions {
 
 /**
  * The keys that sign ServiceAccount tokens. They are kept in the store, so that every server accepts every other
- * server's tokens, also after a restart. A new key is added when the newest is a year old.
+ * server's tokens, even after a restart. A new key is added when the newest is a year old.
  *
  * To discard all keys, delete the store key /wherry/service-account-keys and restart the servers. This invalidates all
  * tokens, and pods get new ones.
@@ -181,7 +181,7 @@ export class SigningKeys {
 
   #parse({ value }: KeyValue): StoredKeys {
     const { cipher } = this.#options;
-    // An EncryptionError already has an actionable message, so let it propagate.
+    // Decrypt outside the `try` block, so that an EncryptionError keeps its own, more specific message.
     const plaintext = cipher && value[0] === encryptedValueVersion ? cipher.decrypt(signingKeysStoreKey, value) : value;
     try {
       return StoredKeys.parse(JSON.parse(new TextDecoder().decode(plaintext)));

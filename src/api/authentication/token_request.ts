@@ -40,8 +40,9 @@ export function requestToken({ tokens, objects, audiences: defaultAudiences }: T
     const addError = (detail: string) => errors.push(invalidValue("spec.expirationSeconds", expirationSeconds, detail));
     if (expirationSeconds < minSeconds) addError("may not specify a duration less than 10 minutes");
     if (expirationSeconds > maxSeconds) addError("may not specify a duration larger than 2^32 seconds");
-    // Attestations require a token that is bound to a webhook configuration. Kubernetes allows that binding only behind
-    // a feature gate, which is off in Wherry, so `resolveBoundObjects` rejects such a binding.
+    // Attestations are always rejected. They require a token that is bound to a webhook configuration, and Wherry has
+    // the feature gate for that binding turned off. A request without such a binding fails here, and a request with it
+    // fails in `resolveBoundObjects`.
     const { attestations } = tokenRequest.spec;
     const detail = "attestations may only be specified with a webhook bound object reference";
     if (attestations && !boundObjectRef?.kind?.endsWith("WebhookConfiguration"))

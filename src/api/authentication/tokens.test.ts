@@ -144,7 +144,10 @@ test("a legacy token is valid only while its Secret contains it", async () => {
   expect(await tokens.identityOf(token)).toBeUndefined();
 });
 
-/** Signs a token as a server of an earlier release does. */
+/**
+ * Signs a server-to-server token, as older Wherry releases do. `sub` is the sending server's name. In these tests, only
+ * the server "boat" runs an older release.
+ */
 async function serverToken({ core, clock }: Awaited<ReturnType<typeof startCluster>>, sub: string): Promise<string> {
   await core.authentication.keys.load();
   const { privateKey, id } = core.authentication.keys.current();

@@ -94,7 +94,7 @@ export async function serverSideApply(
   return { object, managerEntries: result };
 }
 
-/** Removes the fields that only this applier owned and that its new configuration omits. */
+/** Removes the fields that the applier owned before but now omits, unless another manager owns them too. */
 async function pruneOmittedFields(
   versions: Versions,
   unpruned: Readonly<Fields>,
@@ -130,7 +130,8 @@ async function pruneOmittedFields(
     prunedObject = withoutFields(versionSchema, unprunedInVersion, unownedFields);
   }
 
-  // Add back the fields that this applier never owned.
+  // Remove only fields that the applier owned before. The steps above can also drop fields that have no owner, and
+  // those must stay.
   const remainingFields = withNamedFields(
     schema,
     fieldsOf(schema, await inVersion(versions, prunedObject, lastEntry.apiVersion)),

@@ -34,7 +34,10 @@ function compare(declaredShape: Shape, before: unknown, after: unknown): Changes
   }
 }
 
-/** Collects the differences at one level. It allocates a set only when it finds the first difference. */
+/**
+ * Collects the changes to the direct children of one object or list. A `step` is a child's FieldsV1 key, such as
+ * `f:spec`. The sets are allocated only when the first change is recorded.
+ */
 class ChangeCollector {
   #changed: Record<string, FieldSet> | undefined;
   #removed: Record<string, FieldSet> | undefined;
@@ -48,12 +51,10 @@ class ChangeCollector {
     this.#removed ??= {};
     this.#removed[step] = set;
   }
-  /**
-   * Records the changes in a child that exists both before and after. `step` is the child's FieldsV1 key, such as
-   * `f:spec`.
-   */
+  /** Records the nested changes of a child that exists both before and after the write. */
   recordChild(step: string, changes: Changes | undefined): void {
     if (changes === undefined) return;
+    // A changed leaf is recorded too. Both of its sets are `emptySet`, because `leafMember` is that same object.
     if (changes.changed !== emptySet || changes.removed === emptySet) this.recordChanged(step, changes.changed);
     if (changes.removed !== emptySet) this.recordRemoved(step, changes.removed);
   }
@@ -74,7 +75,8 @@ function compareFields(
     const oldValue = ownField(before, name);
     if (newValue === oldValue || newValue === undefined) continue;
     const childShape = fieldShape(shape, name);
-    // Only an apply configuration contains null, which removes the value and takes ownership of the field.
+    // A null occurs only in an apply configuration. It clears the value but takes ownership of the field, so it counts
+    // as a change and not as a removal.
     if (newValue === null) {
       if (oldValue !== undefined) collector.recordChanged(fieldStep(name), leafMember);
     } else if (oldValue === undefined || oldValue === null)
@@ -99,7 +101,8 @@ function compareItems(
   after: readonly unknown[],
 ): Changes | undefined {
   const itemChanges = new ChangeCollector();
-  // Fast path: if the items keep their positions, serialize only the keys of the items that differ.
+  // Fast path: if both lists have the same keys in the same order, compare the items pairwise. This avoids computing
+  // the FieldsV1 key of unchanged items.
   if (
     shape.type === "items" &&
     before.length === after.length &&

@@ -101,8 +101,8 @@ function isOmitted(shape: ObjectShape, name: string, value: unknown): boolean {
 }
 
 /**
- * Merges two keyed lists. Items in the configuration take the configuration's order. Items that are only in the live
- * list keep their position relative to the items in both lists.
+ * Merges two keyed lists. The items in `config` appear in the order that `config` gives them. An item that exists only
+ * in `live` keeps its position relative to the shared items.
  */
 function mergeItems(shape: ListShape, live: readonly unknown[], config: readonly unknown[], path: string): unknown[] {
   const configItems = new Map<string, unknown>();
@@ -208,8 +208,8 @@ function isFieldSet(value: unknown): value is FieldSet {
 }
 
 /**
- * Returns `set` plus every struct field that is an ancestor of a field in the set. Ancestors that are map keys or list
- * items are not added.
+ * Adds the ancestors of each field to `set`. For example, `.spec.replicas` adds `.spec`. Only struct fields are added,
+ * not map keys or list items.
  */
 export function withNamedFields(schema: Message, set: FieldSet): FieldSet {
   return addNamedFields(shapeOfMessage(schema), set);

@@ -144,14 +144,14 @@ export function isSameManager(a: Manager, b: Manager): boolean {
 }
 
 /**
- * A write's changes, computed separately for each apiVersion. If a managedFields entry has an apiVersion that is not in
- * the map, the entry is dropped.
+ * A write's changes, computed separately for each served apiVersion. managedFields entries for any other apiVersion are
+ * dropped.
  */
 export type ChangesByVersion = ReadonlyMap<string, Changes>;
 
 /**
- * Computes a write's changes in each apiVersion that appears in managedFields. `requestChanges` holds the request's
- * apiVersion and the changes that were already computed for that version.
+ * Computes a write's changes for each apiVersion in managedFields. The caller has already computed them for the
+ * request's own version, and passes that result as `requestChanges`: [apiVersion, changes].
  */
 export async function changesByVersion(
   versions: Versions,
@@ -199,8 +199,8 @@ export function entriesAfterUpdate(
     if (set === entry.set) result.push(entry);
     else if (!isEmptySet(set)) result.push({ ...entry, set });
   }
-  // Subtract the removed fields first, then add the changed fields. A manager that changes only fields that it already
-  // owns then keeps the same FieldSet instance, so no copy is made.
+  // Update the updater's own entry separately, without subtracting `changed` first. If the updater already owns all
+  // changed fields, its FieldSet instance is then reused instead of copied.
   const set = union(updaterEntry ? difference(updaterEntry.set, removed) : emptySet, changed);
   if (!isEmptySet(set)) result.push({ ...updater, set, time: isEmptySet(changed) ? updaterEntry?.time : time });
   return limitUpdateEntries(result);

@@ -76,7 +76,7 @@ function makeShape(type: Type, options: Field["options"]): Shape {
   }
 }
 
-/** The default values for the keys that a list item omits. */
+/** Returns the default value of each key field. A default is used if a list item omits that field. */
 function keyDefaults(item: Message, keys: readonly string[]): Fields {
   const defaults: Fields = {};
   for (const key of keys) {
@@ -101,8 +101,8 @@ export class KeyError extends Error {
 }
 
 /**
- * Returns a list item's key in FieldsV1 format, such as `k:{"name":"web"}`. Throws KeyError if the item has no valid
- * key.
+ * Returns a list item's "step" (its path element in FieldsV1), such as `k:{"name":"web"}`. Throws KeyError if the item
+ * has no valid key.
  */
 export function itemStep(shape: Items, item: unknown): string {
   if (!isRecord(item)) throw new KeyError("associative list with keys may not have non-map elements");

@@ -3,9 +3,11 @@ import { fieldType, type Message } from "../../kinds/schema.ts";
 import { deepFreeze, type Fields } from "../registry/object.ts";
 
 /**
- * Fields that are optional in the schema but are plain structs, not pointers, in Kubernetes' Go types. They exist even
- * in an empty object, so in managedFields the creator owns their contents but not the fields themselves. Fields inside
- * a list or behind a pointer need not be listed, because an empty object does not contain them.
+ * The optional fields that Kubernetes' Go types declare as plain structs instead of pointers. Such a field exists even
+ * in an empty object. In managedFields, an object's creator therefore owns the struct's contents, but not the struct
+ * itself.
+ *
+ * This list omits structs that are nested in a list or under a pointer, because an empty object never contains them.
  */
 const structFieldNames: ReadonlySet<string> = new Set([
   "metadata",

@@ -56,8 +56,8 @@ export class FairQueue {
       this.#flows.set(flowName, flow);
     }
     const { maxQueuedPerFlow, maxQueued } = this.limits;
-    // Taking a seat at once does not jump the queue. If a seat is free, every waiting flow is at its per-flow limit and
-    // could not use it.
+    // This request may take a free seat even while others are queued. That is fair, because a seat stays free only if
+    // all queued requests belong to flows that are at their seat limit.
     if (this.#hasSeatFor(flow)) {
       flow.occupiedSeats++;
       this.#occupiedSeats++;

@@ -24,6 +24,7 @@ function client(clock: VirtualClock, flows: FlowControl, name: string, concurren
   const requestLoop = async (): Promise<void> => {
     const from = clock.monotonicMs();
     try {
+      // The second argument of `admit` is true for a long-running stream, such as a watch.
       const { release } = await flows.admit(request(name), false);
       waits.push(clock.monotonicMs() - from);
       await new Promise<void>((resolve) => clock.schedule(100, resolve));

@@ -123,8 +123,8 @@ export class FlowControl {
   #loadSchemas(): readonly Schema[] {
     const { flowSchemas, priorityLevels } = this.#options;
     const [storedSchemas, storedLevels] = [flowSchemas(), priorityLevels()];
-    // Use the stored objects only if both kinds exist, because a FlowSchema may refer to a level that is not stored
-    // yet.
+    // Use the defaults until both FlowSchemas and priority levels have been stored. Otherwise a stored FlowSchema could
+    // refer to a level that does not exist yet.
     const hasBothKinds = storedSchemas.length > 0 && storedLevels.length > 0;
     const levels = this.#buildLevels(hasBothKinds ? storedLevels : defaultPriorityLevels);
     return [...(hasBothKinds ? storedSchemas : defaultFlowSchemas)]

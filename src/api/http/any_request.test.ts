@@ -85,7 +85,11 @@ const oddValues = fc.constantFrom<unknown>(
   ],
 );
 
-/** Returns a copy of the object with some fields replaced, removed, duplicated or renamed. */
+/**
+ * Returns a copy of the object with the edits applied. `at` selects a field. `how` selects the edit: 0 removes the
+ * field, 1 replaces it with a list of two copies, 2 copies it to a misspelled key, and any other number sets it to
+ * `value`.
+ */
 function withEdits(
   object: unknown,
   edits: readonly { readonly at: number; readonly how: number; readonly value: unknown }[],
@@ -203,7 +207,7 @@ test("no request causes an internal error", async () => {
       async ({ example, named, tail, method, type, newName, cut: truncatedPrefixLength, ...rest }) => {
         const path = [example.path, ...(named ? [example.name] : []), ...tail].join("/");
         const search = new URLSearchParams(rest.query.map(([name, value]) => [name, value]));
-        // Keep the objects for later requests.
+        // Delete only as a dry run, so that the objects still exist for later requests.
         if (method === "DELETE") search.set("dryRun", "All");
         const original = structuredClone(example.object);
         if (method === "POST" && isRecord(original.metadata)) original.metadata.name = newName;
@@ -217,7 +221,8 @@ test("no request causes an internal error", async () => {
         statuses.add(response.status);
         if (response.status < 500) return void (await response.body?.cancel());
         const text = await response.text();
-        // Expected: there are no proxy targets or nodes here, and a future resourceVersion times out.
+        // Two errors are expected. A proxy request gets ServiceUnavailable, because the test has no nodes or backends.
+        // A request for a future resourceVersion gets Timeout.
         if (response.status !== 500 && /ServiceUnavailable|Timeout/.test(text)) return;
         // Kubernetes also returns this 500 if an apply configuration does not match the schema.
         if (text.includes("failed to create typed patch object")) return;

@@ -135,12 +135,12 @@ describe("bodies", () => {
     ])
       expect((await server.fetch(...request)).status).toBe(400);
     expect(server.core.calls).toEqual([]);
-    // Parsing takes half a second, and longer on a busy host.
+    // The timeout is generous, because parsing takes half a second even on an idle host.
   }, 120_000);
 
   test("a YAML body with very many errors on one line is rejected quickly", async () => {
     const server = testServer();
-    // Building an excerpt for each error would take minutes.
+    // This would take minutes if the parser built a source excerpt for each error.
     expect((await server.fetch(...post("&a ".repeat(200_000), "application/yaml"))).status).toBe(400);
   }, 120_000);
 

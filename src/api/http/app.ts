@@ -95,8 +95,8 @@ export function createHttpHandler(httpOptions: HttpOptions): ApiHandler {
     };
   const get = (path: string, handle: AuthenticatedRoute) => app.get(path, authenticated(authorizedByPath(handle)));
   /**
-   * Registers a GET route that first reloads the kinds from the stored CRDs, so that a client that has seen an
-   * established CRD can discover its resource.
+   * Registers a GET route that first reloads the kinds from the stored CRDs. This guarantees that a CRD appears in
+   * discovery as soon as a client sees it as Established.
    */
   const getWithFreshKinds = (path: string, handle: AuthenticatedRoute) =>
     get(path, async (context, identity) => {

@@ -14,7 +14,7 @@ const authenticator = (known: () => readonly StaticToken[]) =>
 
 test("each request on a connection is authenticated by its own token", async () => {
   const authenticate = authenticator(() => [ann, bob]);
-  // The result is synchronous.
+  // No `await` is needed, because a static token is verified synchronously.
   expect(authenticate(request("token-of-ann-0123"), peer)).toEqual({
     name: "ann",
     groups: ["devs", "system:authenticated"],

@@ -66,7 +66,8 @@ test("discovery and OpenAPI include a resource as soon as its definition is esta
   const document = await (await fetch(serverRelativeURL)).json();
   const { patch } = document.paths["/apis/example.com/v1/namespaces/{namespace}/boats/{name}"];
   expect(patch["x-kubernetes-group-version-kind"]).toEqual({ group: "example.com", version: "v1", kind: "Boat" });
-  // kubectl apply would send a strategic merge patch if it were listed.
+  // Strategic merge patch must not be advertised: kubectl apply would then use it, and custom resources do not support
+  // it.
   expect(Object.keys(patch.requestBody.content)).not.toContain("application/strategic-merge-patch+json");
   expect(patch.parameters.map(({ name }: { name: string }) => name)).toContain("fieldValidation");
   const { properties } = document.components.schemas["com.example.v1.Boat"];

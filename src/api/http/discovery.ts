@@ -30,7 +30,7 @@ export class Discovery {
     this.#kinds = kinds;
   }
 
-  /** The groups of the current kinds, cached until the kinds change. */
+  /** The API groups that are served. Cached until a kind is added, changed or removed. */
   get #groups(): readonly ApiGroup[] {
     const { generation } = this.#kinds;
     if (this.#cache?.generation !== generation) this.#cache = { generation, groups: groupsOf(this.#kinds) };
@@ -78,7 +78,7 @@ export class Discovery {
     });
   }
 
-  /** The version's kinds, or undefined when it is not served. */
+  /** Returns the kinds in a group version, or undefined if the group version is not served. */
   kindsOf(groupName: string, versionName: string): readonly AnyKind[] | undefined {
     return this.#groups.find((one) => one.name === groupName)?.versions.find((one) => one.version === versionName)
       ?.kinds;

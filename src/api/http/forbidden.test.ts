@@ -10,7 +10,7 @@ const { core, kinds } = await TestCluster.started();
 const authenticate = () => ({ name: "nobody", groups: [] });
 const server = testServer({ core, kinds, authorizer: core.authorizer, authenticate });
 
-/** Pairs of an existing and a nonexistent path. */
+/** Each pair has a path that exists and a similar path that does not. */
 const pairs = [
   ["/api/v1/namespaces/default", "/api/v1/namespaces/absent"],
   ["/api/v1/namespaces/a/secrets", "/api/v1/namespaces/a/secretz"],

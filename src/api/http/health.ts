@@ -42,8 +42,8 @@ export async function healthResponse(path: HealthPath, url: URL, checks: readonl
 }
 
 /**
- * Serves a single check, such as /readyz/NAME, including the reason for a failure. The route requires the `get` verb on
- * that path. Returns undefined if the check does not exist.
+ * Serves a single check, such as /readyz/NAME, including the reason for a failure. The caller has already checked that
+ * the user may `get` that path. Returns undefined if the check does not exist.
  */
 export async function healthCheckResponse(
   path: HealthPath,

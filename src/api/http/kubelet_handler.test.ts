@@ -5,8 +5,8 @@ import { unauthorizedError } from "./authentication.ts";
 import { createKubeletHandler } from "./kubelet_handler.ts";
 
 /**
- * The handler under test. The bearer token is used as the user name, and also specifies the user's only permission as
- * VERB-RESOURCE/SUBRESOURCE, such as "get-nodes/stats".
+ * The handler under test. Each bearer token names the one permission that it grants, as VERB-RESOURCE/SUBRESOURCE: for
+ * example, "get-nodes/stats". The token is also the user name.
  */
 const handler = createKubeletHandler({
   nodeName: "boat",

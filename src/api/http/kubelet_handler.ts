@@ -1,6 +1,7 @@
 /**
- * Serves the kubelet port for monitoring. Clients are authenticated as at the API server, and authorized for
- * nodes/metrics, nodes/stats and so on. Pod logs and streams are served only by the API server.
+ * Serves the kubelet's HTTPS port, which monitoring tools scrape. Clients authenticate in the same way as with the API
+ * server, and need permission for nodes/metrics, nodes/stats and so on. Pod logs and streams are served only by the API
+ * server.
  */
 
 import type { KubeletLink } from "../../additions/wherry_api/node/kubelet_link.ts";

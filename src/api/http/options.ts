@@ -30,6 +30,7 @@ export interface AuthenticatedRoute {
 
 /** The dependencies of the HTTP handler. */
 export interface HttpOptions {
+  /** Executes resource requests, independently of HTTP. */
   readonly core: ApiCore;
   readonly kinds: KindRegistry;
   /** Updates `kinds` from the stored CustomResourceDefinitions. Throws if the store is unavailable. */
@@ -37,38 +38,45 @@ export interface HttpOptions {
   readonly authenticate: Authenticator;
   /** Authorizes requests that do not go through `core`, such as pod logs and streams. */
   readonly authorizer: Authorizer;
+  /** Looks up the kubelet of a node. */
   readonly kubelets: KubeletDirectory;
   /**
-   * Reads the pod for a log or stream request. It works even while this server's disk is full. By default, the pod is
-   * read through `core`.
+   * Reads the pod for a log or stream request, in a way that works even while this server's disk is full. If this
+   * option is absent, the pod is read through `core`.
    */
   readonly readPod?: (namespace: string, name: string) => Promise<unknown>;
-  /** If absent, requests are never queued. */
+  /** API Priority and Fairness. If it is absent, requests are never queued. */
   readonly flowControl?: FlowControl;
-  /** If absent, there is no audit log. */
+  /** Writes the audit log. Absent if auditing is off. */
   readonly audit?: Audit;
-  /** If absent, there are no aggregated APIs. */
+  /** Serves aggregated APIs. If it is absent, no aggregated API is available. */
   readonly aggregator?: Aggregator;
   /** Sends requests to pods, Services and extension servers. */
   readonly relay: HttpRelay;
-  /** The issuer of ServiceAccount tokens, which is published for external verifiers. */
+  /**
+   * The issuer URL and keys of ServiceAccount tokens. The URL and the public keys are published, so that external
+   * services can verify the tokens.
+   */
   readonly issuer?: Pick<Authentication, "issuer" | "keys">;
   readonly clock: Clock;
   readonly random: Random;
   readonly log: Log;
   readonly build: BuildInfo;
-  /** If absent, the routes for joining, members and backups return 404. */
+  /** Handles cluster joins, membership and backups. If it is absent, those routes return 404. */
   readonly cluster?: ClusterService;
-  /** If absent, Events are not available after they expire. */
+  /** Provides past Events. If it is absent, Events are not available after they expire. */
   readonly history?: HistoryService;
   /** Returns the image service of this server's node, once the node is running. */
   readonly images?: () => ImageService | undefined;
   readonly upgrades?: UpgradeService | undefined;
   /** Runs an operation on the volumes of any node. */
   readonly volumes?: VolumeService;
-  /** Returns traffic statistics for the pods in visible namespaces. If absent, the route returns 404. */
+  /**
+   * Returns traffic statistics for the pods in the namespaces that `isVisible` accepts. If it is absent, the traffic
+   * route returns 404.
+   */
   readonly traffic?: (isVisible: (namespace: string) => boolean) => Promise<ClusterTraffic>;
-  /** If absent, the statistics routes return 404. */
+  /** Provides forecasts and time series. If it is absent, their routes return 404. */
   readonly stats?: StatsService;
   /**
    * Routes that other modules add. Their handlers are called for any authenticated user, and must do their own

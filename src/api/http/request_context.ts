@@ -10,7 +10,7 @@ export interface RequestContext {
   readonly id: string;
   /** When the request was received, in monotonic milliseconds. */
   readonly receivedMs: number;
-  /** The user of an in-process request, which has no credentials and skips authentication. */
+  /** The user that an in-process request runs as. Such a request has no credentials and skips authentication. */
   inProcessIdentity?: Identity;
   /** When authentication finished. */
   authenticatedMs?: number;
@@ -22,12 +22,18 @@ export interface RequestContext {
   identity?: Identity;
   /** The parsed path, if it has the form of a resource path. */
   readonly parsedPath: ResourcePath | undefined;
-  /** The same value as `parsedPath`. It is set only after the server has confirmed that it serves the resource type. */
+  /**
+   * A copy of `parsedPath`, set only once the resource type is known to exist. Metrics use it, so that clients cannot
+   * create arbitrary label values.
+   */
   servedPath?: ResourcePath;
   /** True for a long-running request, such as a watch, a log or a proxied request. It has no timeout. */
   readonly isStream: boolean;
   /** True if a 504 has been sent. The handler's eventual response is discarded. */
   isTimedOut?: boolean;
-  /** If the request is audited, a wrapper around the server's ApiCore that records the request and response objects. */
+  /**
+   * A wrapper around the server's ApiCore that records the request and response objects. Set only if the request is
+   * audited.
+   */
   auditedCore?: ApiCore;
 }

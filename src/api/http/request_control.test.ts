@@ -25,6 +25,7 @@ test("a slow request gets 504 after 60 seconds, or after the client's shorter ti
   const clock = new VirtualClock();
   const { fetch, core } = testServer({ clock });
   core.call = () => new Promise(() => undefined);
+  // Returns the response status after the given time, or 0 if there is no response yet.
   const statusAfter = async (query: string, milliseconds: number) => {
     let status = 0;
     void fetch(`${pods}/web${query}`).then((response) => {

@@ -19,7 +19,7 @@ type UpgradeResult = WebSocketAccept | ProtocolSwitch | Response;
 
 /** The default of kube-apiserver's --request-timeout. */
 const maxTimeoutMs = 60_000;
-/** Requests that take longer are logged. */
+/** A request that takes at least this long is logged as slow. */
 const slowMs = 1000;
 const streamingSubresources = new Set(["attach", "exec", "log", "portforward", "proxy"]);
 
@@ -77,7 +77,7 @@ export class RequestControl {
     return `${lines.join("\n")}\n`;
   }
 
-  /** Resolves to the handler's response, or to a 504 if it takes too long. */
+  /** Resolves to the handler's response, or to a 504 if the handler takes too long. */
   respond(ctx: RequestContext, request: Request, pending: Response | Promise<Response>): Promise<Response> {
     return new Promise((resolve, reject) => {
       const onTimeout = () => {
@@ -94,8 +94,8 @@ export class RequestControl {
   }
 
   /**
-   * Runs the handler of an authenticated request. With impersonation, `identity` is the effective user and `caller` is
-   * the real user.
+   * Runs the handler of an authenticated request. With impersonation, `identity` is the impersonated user, and
+   * `realIdentity` is the user who sent the request.
    */
   serve(
     ctx: RequestContext,
@@ -108,7 +108,7 @@ export class RequestControl {
     ctx.identity = identity;
     ctx.authenticatedMs = this.#options.clock.monotonicMs();
     validateTimeout(ctx);
-    // Administrators are exempt regardless of the FlowSchemas, so that they can always repair the configuration.
+    // Members of system:masters are always exempt from flow control, so that they can repair broken FlowSchemas.
     const isExempt = flowControl === undefined || isMaster(identity);
     if (isExempt && audit === undefined) return handle();
     return this.#serveWithFlowControlAndAudit(
@@ -162,7 +162,10 @@ export class RequestControl {
     }
   }
 
-  /** Like `serve`, for an upgrade request, which lasts until its connection closes. */
+  /**
+   * Like `serve`, but for a protocol upgrade such as WebSocket. The request counts as in progress until its connection
+   * closes.
+   */
   async serveUpgrade(
     ctx: RequestContext,
     request: Request,
@@ -198,6 +201,7 @@ export class RequestControl {
     return response;
   }
 
+  /** Adds the common response headers, and records the request in the metrics and logs. */
   finish<Result extends UpgradeResult>(ctx: RequestContext, request: Request, response: Result): Result {
     const isSwitch = !(response instanceof Response);
     if (!isSwitch) {

@@ -12,7 +12,7 @@ export interface ResourcePath {
   readonly isLegacyWatch: boolean;
 }
 
-/** The subresources of a Namespace. Any other segment after a namespace's name is a namespaced resource. */
+/** The subresources of a Namespace. In /namespaces/NAME/X, any other X is a resource type such as "pods". */
 const namespaceSubresources = new Set(["status", "finalize"]);
 
 /** Returns undefined for discovery paths, unknown paths and invalid escapes. */

@@ -1,8 +1,8 @@
 import type { ResourcePath } from "./request_info.ts";
 
 /**
- * The HTTP methods that get their own metric label. HTTP/2 lets a client send arbitrary methods, so all others share
- * one label, which bounds the number of series.
+ * The HTTP methods that get their own label value. Any other method is counted as "other". This bounds the number of
+ * series, because HTTP/2 lets a client send arbitrary methods.
  */
 const methods: ReadonlySet<string> = new Set(["GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS"]);
 
@@ -19,7 +19,7 @@ interface RequestCounters {
   totalSeconds: number;
 }
 
-/** Request metrics for /metrics, with the names and labels of kube-apiserver, which dashboards query. */
+/** Request metrics for /metrics. They have kube-apiserver's names and labels, so that existing dashboards work. */
 export class RequestMetrics {
   /** Keyed by the formatted labels. */
   readonly #requests = new Map<string, RequestCounters>();

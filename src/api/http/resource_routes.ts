@@ -54,8 +54,8 @@ export async function serveResource(options: HttpContext, resource: ResourceRequ
     path.subresource === undefined
       ? verbsOf(kind)
       : (subresourcesOf(kind).find(({ name }) => name === path.subresource)?.verbs ?? []);
-  // Offer tables only for resources that support "get". Reviews and evictions are never stored, so they have no table
-  // columns.
+  // Offer the Table format only for resources that support "get". The others, such as TokenReview and Eviction, are
+  // never stored and have no table columns.
   const representation = negotiate(
     request.headers.get("accept"),
     supportedVerbs.includes("get"),
@@ -118,8 +118,8 @@ export async function serveResource(options: HttpContext, resource: ResourceRequ
 }
 
 /**
- * The body size above which requests are decoded one at a time. Parsing this much takes milliseconds as JSON, and tens
- * of milliseconds as YAML.
+ * Request bodies larger than this are decoded one at a time. Parsing a body of this size takes milliseconds for JSON,
+ * and tens of milliseconds for YAML.
  */
 const throttledBodyBytes = 64 * 1024;
 
@@ -283,7 +283,7 @@ function verbOf(method: string, { name, subresource }: ResourcePath): CoreReques
 /** Returns the URL's query parameters. If a parameter is repeated, the first value is used, as in Kubernetes. */
 export function queryOf(url: URL): Record<string, string> {
   const query: Record<string, string> = {};
-  // Most requests have no query, and creating `searchParams` adds about 5% to a GET.
+  // Fast path: most requests have no query, and creating `searchParams` makes a GET about 5% slower.
   if (url.search === "") return query;
   for (const [name, value] of url.searchParams) if (!Object.hasOwn(query, name)) query[name] = value;
   return query;

@@ -81,8 +81,8 @@ function warningHeaders(warnings: readonly string[]): string[] {
 }
 
 /**
- * Formats a Warning header with code 299 and no agent, as Kubernetes does. Non-printable characters are replaced,
- * because they would break the header.
+ * Formats a Warning header with warn-code 299 and the placeholder "-" as the warn-agent, as Kubernetes does.
+ * Non-printable characters are replaced, because they would break the header.
  */
 function warningHeader(text: string): string {
   const printable = [...text].map((char) => (char < " " || char > "~" ? " " : char)).join("");
@@ -114,7 +114,10 @@ export function errorResponse(error: StatusError, protobufKinds?: KindRegistry):
   });
 }
 
-/** kube-apiserver's response for an unknown path. Clients translate it into their own message. */
+/**
+ * Returns the same plain-text 404 as kube-apiserver does for an unknown path. Clients replace the text with their own
+ * message.
+ */
 export function pathNotFound(): Response {
   return textResponse(404, "404 page not found\n");
 }

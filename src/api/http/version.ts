@@ -10,7 +10,7 @@ export interface BuildInfo {
   readonly buildDate?: string;
   /** The JavaScript runtime, such as "bun 1.4.5". */
   readonly runtime?: string;
-  /** The OS and architecture, such as "linux/arm64". Default: the current process's. */
+  /** The OS and architecture, such as "linux/arm64". Defaults to the platform of this process. */
   readonly platform?: string;
 }
 
@@ -22,7 +22,10 @@ export function gitVersion(build: BuildInfo): string {
   return `v1.${kubernetesMinor}.0+${versionMetadata(build.version)}`;
 }
 
-/** GET /version. It is always indented, because scripts search for `"gitVersion": "v1`. */
+/**
+ * Serves GET /version. The JSON is always pretty-printed, because some scripts search for the exact text `"gitVersion":
+ * "v1`, including the space.
+ */
 export function versionResponse(build: BuildInfo): Response {
   const bytes = new TextEncoder().encode(JSON.stringify(versionInfo(build), null, 2));
   return buildResponse({ code: 200, contentType: "application/json", bytes });

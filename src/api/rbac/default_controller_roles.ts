@@ -1,7 +1,7 @@
 /**
  * The default ClusterRoles of Kubernetes' controllers, each bound to the ServiceAccount of the same name in
  * kube-system. Wherry's own controllers do not use these roles. They exist because Helm charts and security audits
- * expect them, and because a controller that runs as a pod needs its role.
+ * expect them, and because a user may run an upstream controller as a pod.
  *
  * Each rule is written as `allow(verbs, apiGroups, resources)`, with space-separated lists.
  */

@@ -31,7 +31,8 @@ const viewRules: readonly RuleSpec[] = [
   allow(read, "", "endpoints persistentvolumeclaims persistentvolumeclaims/status configmaps"),
   allow(read, "", "limitranges resourcequotas bindings events pods/status resourcequotas/status namespaces/status"),
   allow(read, "", "replicationcontrollers/status pods/log"),
-  // Through a RoleBinding, this grants access only to the binding's namespace.
+  // Namespaces are cluster-scoped. In a RoleBinding, this rule lets the user read only the Namespace that contains the
+  // binding.
   allow(read, "", "namespaces"),
   allow(read, "discovery.k8s.io", "endpointslices"),
   allow(
@@ -195,8 +196,8 @@ const clusterRules: Readonly<Record<string, readonly RuleSpec[]>> = {
   ],
   "system:kube-scheduler": schedulerRules,
   /**
-   * Wherry-specific. Lets a server that runs an older release forward log and exec requests to the server on a pod's
-   * node.
+   * Wherry-specific. Servers on older releases need this role to forward log and exec requests to the server that runs
+   * the pod.
    */
   "wherry:servers": [
     allow("get create", "", "pods/log pods/exec pods/attach pods/portforward"),
@@ -227,8 +228,8 @@ const clusterRules: Readonly<Record<string, readonly RuleSpec[]>> = {
 };
 
 /**
- * The aggregated ClusterRoles, which collect the rules of all roles with a matching label. `aggregatedInto` names the
- * role that in turn aggregates this one.
+ * The aggregated ClusterRoles, which collect the rules of all roles with a matching label. They also include each other
+ * through `aggregatedInto`: `view` is part of `edit`, and `edit` is part of `admin`.
  */
 const aggregatedRoles: readonly {
   readonly name: string;
@@ -261,8 +262,8 @@ const gatewayRoutes = "httproutes grpcroutes tlsroutes tcproutes udproutes backe
 const gatewayParents = "gateways listenersets referencegrants";
 
 /**
- * Wherry-specific Gateway API rules for the aggregated roles. Only `admin` can write Gateways and ListenerSets, which
- * open ports, and ReferenceGrants, which let other namespaces refer to Services and Secrets.
+ * Wherry-specific Gateway API rules for the aggregated roles. Only `admin` can write Gateways and ListenerSets, because
+ * they open ports. The same applies to ReferenceGrants, because they expose Services and Secrets to other namespaces.
  */
 const gatewayRules: Readonly<Record<string, RuleSpec>> = {
   view: allow(read, gatewayGroup, `${gatewayRoutes} ${gatewayParents}`),

@@ -97,14 +97,14 @@ function mergeMissingParts(existing: RbacObject, desired: RbacObject): RbacObjec
     return merged;
   }
   if (desired.aggregationRule !== undefined) {
-    // The aggregation controller sets the rules.
+    // Merge only the selectors, because the aggregation controller sets this role's rules.
     const selectors = desired.aggregationRule.clusterRoleSelectors;
     merged.aggregationRule = {
       clusterRoleSelectors: union(existing.aggregationRule?.clusterRoleSelectors, selectors),
     };
     return merged;
   }
-  // Skip the rule comparison in the common case that the rules are unchanged.
+  // Fast path: if the rules are identical, no permission can be missing.
   if (equalJson(existing.rules, desired.rules)) return merged;
   const missing = rulesOfGrants(missingGrants(existing.rules ?? [], desired.rules ?? []));
   if (missing.length > 0) merged.rules = [...(existing.rules ?? []), ...copyJson(missing as PolicyRule[])];

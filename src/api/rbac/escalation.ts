@@ -23,8 +23,9 @@ interface RbacObject {
 }
 
 /**
- * Prevents privilege escalation. To write a role, a user must hold its rules or have the verb `escalate` on it. To
- * write a binding, a user must hold the role's rules or have the verb `bind` on the role.
+ * Prevents privilege escalation. To write a role, a user must already have all of its permissions, or have the verb
+ * `escalate` on the role. To write a binding, a user must have all permissions of the referenced role, or have the verb
+ * `bind` on that role.
  */
 export class RoleEscalation implements AdmissionPlugin {
   readonly name = "RoleEscalation";
@@ -39,7 +40,8 @@ export class RoleEscalation implements AdmissionPlugin {
   validate(request: AdmissionRequest): void {
     const { kind, operation, object, old } = request;
     if (kind.group !== rbacGroup || operation === "DELETE" || object === undefined) return;
-    // The garbage collector's changes to owner references and finalizers grant no permissions.
+    // Allow an update that changes only owner references or finalizers, as the garbage collector's updates do. Such an
+    // update grants no permissions.
     if (old !== undefined && equalJson(withoutOwners(object), withoutOwners(old))) return;
     // Safe cast: the object is a role or a binding, and was already checked against its schema.
     const { rules = [], roleRef, aggregationRule } = object as RbacObject;
@@ -57,7 +59,7 @@ export class RoleEscalation implements AdmissionPlugin {
     const resource = { group: kind.group, resource: kind.plural };
     if (this.#authorizer.decide({ identity, verb: "escalate", ...resource, namespace, name }).allowed) return;
     this.#requireRulesHeld(request, rules);
-    // An aggregationRule can collect the rules of any role.
+    // Require cluster-admin for an aggregationRule, because it can collect the rules of any role.
     if (hasAggregationRule && missingGrants(this.#rulesHeldByUser(request), clusterAdminRules).length > 0)
       throw forbiddenObject(resource, name, "must have cluster-admin privileges to use the aggregationRule");
   }

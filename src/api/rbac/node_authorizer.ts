@@ -47,8 +47,8 @@ export class NodeAuthorizer implements Authorizer {
   }
 
   /**
-   * Decides a request that `nodeRules` allows in general, by checking that the requested object is related to this
-   * node.
+   * Checks that the requested object is related to this node. Called only after `nodeRules` has allowed the verb and
+   * resource.
    */
   #restrictToOwnObjects(node: string, attributes: ResourceAttributes): Decision {
     const { group, resource, verb, name = "", subresource = "" } = attributes;
@@ -59,6 +59,8 @@ export class NodeAuthorizer implements Authorizer {
           this.#index.needsSecret(node, namespace, name),
         );
       case "/configmaps":
+        // A node may read its own "path holds" ConfigMap, which lists the host paths that pods must not mount while a
+        // restore replaces their data.
         if (isRead && attributes.namespace === "kube-system" && name === pathHoldsObject(node).name) return allowed;
         return this.#allowIfPodUses(node, attributes, ({ configMaps }) => configMaps.has(name));
       case "/persistentvolumeclaims":
@@ -87,7 +89,8 @@ export class NodeAuthorizer implements Authorizer {
           ? allowed
           : deny("can only access CSINode with the same name as the requesting node");
       case "storage.k8s.io/volumeattachments":
-        // Also allow a VolumeAttachment that does not exist yet, because the kubelet polls for it and expects 404.
+        // Also allow reading a VolumeAttachment that does not exist yet, because the kubelet polls for it and expects
+        // 404 instead of 403.
         return (this.#index.nodeOfAttachment(name) ?? node) === node ? allowed : denyUnrelated(node);
       case "certificates.k8s.io/podcertificaterequests":
         // The PodCertificateRestriction admission plugin checks the contents of a new request.

@@ -14,10 +14,13 @@ interface IndexedPod {
   readonly node: string;
   readonly references: PodReferences;
   /**
-   * The pod's images, which its node may fetch. Empty for a mirror pod, because a node writes mirror pods itself and
-   * could grant itself any image. For the same reason, a mirror pod has no `composeService`.
+   * The pod's images, which its node may fetch. Empty for a mirror pod, because nodes create mirror pods themselves and
+   * could otherwise gain access to any image.
    */
   readonly images: readonly string[];
+  /**
+   * The Docker Compose service that the pod runs, if any. Undefined for a mirror pod, whose metadata cannot be trusted.
+   */
   readonly composeService: string | undefined;
 }
 

@@ -88,6 +88,8 @@ describe("a permission", () => {
       metadata: { name: "odd", uid: "1" },
       spec: { nodeName: "a", containers: 5 },
     };
+    // A stored value starts with its format version, currently 1. Store a pod with a wrong field type, a pod with
+    // truncated JSON, and a role with an unknown format version.
     await put("/registry/core/pods/other/odd", `\x01${JSON.stringify(pod)}`);
     await put("/registry/core/pods/other/torn", "\x01{");
     await put("/registry/rbac.authorization.k8s.io/roles/other/newer", "\x09");

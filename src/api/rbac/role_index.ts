@@ -30,7 +30,7 @@ const noRules: readonly Rule[] = [];
 export class RoleIndex implements Authorizer {
   /** Keyed by "NAMESPACE/NAME", or by "/NAME" for a ClusterRole. */
   readonly #rulesByRole = new Map<string, readonly Rule[]>();
-  /** The grants of each binding, so that they can be removed. */
+  /** The grants of each binding, keyed by "NAMESPACE/NAME". `removeBinding` uses this to find the grants to remove. */
   readonly #grantsByBinding = new Map<string, readonly Grant[]>();
   /** Includes ServiceAccounts, under their usernames. */
   readonly #grantsByUser: Grants = new Map();

@@ -11,7 +11,10 @@ export const readWrite = `${read} ${write}`;
 
 const splitAndSort = (text: string) => text.split(" ").sort();
 
-/** Builds a rule that allows `verbs` on `resources`. `group` is "" for the core group, and may list several groups. */
+/**
+ * Returns a factory for a rule that allows `verbs` on `resources`. `apiGroups` is space-separated, and "" is the core
+ * group.
+ */
 export function allow(verbs: string, group: string, resources: string): RuleSpec {
   return () => ({ verbs: splitAndSort(verbs), apiGroups: splitAndSort(group), resources: splitAndSort(resources) });
 }

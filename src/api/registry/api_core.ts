@@ -68,7 +68,7 @@ export interface ApiCoreOptions {
   readonly nodePortRange: { readonly first: number; readonly last: number };
   /** The tolerationSeconds of the not-ready and unreachable tolerations that new pods get. Default: 300 each. */
   readonly tolerationSeconds?: TolerationSeconds | undefined;
-  /** Whether the named node is a server that is currently connected to this server. */
+  /** Returns true if the named node is another control plane server, and this server is currently connected to it. */
   readonly isServerReachable?: (nodeName: string) => boolean | undefined;
   /** Additional admission plugins. They run after the built-in plugins and before the webhooks. */
   readonly admission?: readonly AdmissionPlugin[];
@@ -143,6 +143,7 @@ export function createApiCore(options: ApiCoreOptions): RunningApiCore {
     ttlLeases: new TtlLeases(store, clock),
     leaseRenewals: new LeaseRenewals(clock, (nodeName) => options.isServerReachable?.(nodeName) === true),
     quotas: new QuotaLedger(storage, new WatchedObjects(storage, hub, resourceQuotaKind), clock),
+    // The keys are "PLURAL.GROUP", and the core group is empty.
     allocators: new Map<string, ValueAllocator>([
       ["services.", new ServiceAllocator(store, storage, clock, random, options.serviceCidr, options.nodePortRange)],
       ["ipaddresses.networking.k8s.io", new IpAddressGuard(storage)],
@@ -188,6 +189,8 @@ class Core implements RunningApiCore {
   async call(request: CoreRequest): Promise<CoreResponse> {
     try {
       const baseRegistry = this.#registry;
+      // `request.term` is the Raft term of the calling controller. If it is set, writes from a former leader are
+      // rejected.
       const registry =
         request.term === undefined
           ? baseRegistry
@@ -197,7 +200,7 @@ class Core implements RunningApiCore {
       // Authorize first, so that an unauthorized client cannot even learn which resources exist.
       authorize(authorizer, attributesOf(request, request.verb));
       const { group, version, plural } = request.resource;
-      // The CRD may have been created through another server, and this server may not have seen it yet.
+      // If the resource is unknown, reload the CRDs, because its CRD may just have been created through another server.
       if (registry.kinds.byResourceOrFallback(group, version, plural) === undefined)
         await registry.definitions.refresh();
       const kind = kindOf(registry, request);
@@ -220,8 +223,8 @@ class Core implements RunningApiCore {
   }
 
   /**
-   * Starts a watch. Throws synchronously if the request is invalid or forbidden and that can be detected immediately.
-   * Later errors are thrown by the iterator.
+   * Starts a watch. An invalid or forbidden request throws synchronously, unless the authorizer is still loading. All
+   * other errors are thrown by the iterator.
    */
   watch(request: CoreWatchRequest, signal: AbortSignal): AsyncIterable<CoreEvent> {
     const registry = this.#registry;
@@ -349,8 +352,8 @@ class StatusErrorWatch implements AsyncIterableIterator<CoreEvent> {
   }
 
   /**
-   * Returns the next event. A running watch throws only StatusError, so its errors need no conversion. Returning its
-   * promise directly avoids allocating another promise for each event and client.
+   * Returns the next event. After the initial events, the wrapped watch rejects only with StatusError, so its promise
+   * is returned without conversion. That saves one promise allocation per event and client.
    */
   next(): Promise<IteratorResult<CoreEvent, undefined>> {
     const watch = this.#watch;

@@ -192,7 +192,7 @@ export class WatchedEvents {
     return { type: event.type, object: event.object };
   }
 
-  /** The next `count` events, formatted like "ADDED web". */
+  /** The next `count` events, formatted like "ADDED web". After the watch has ended, each entry is "end". */
   async names(count: number): Promise<string[]> {
     const texts: string[] = [];
     for (let at = 0; at < count; at++) {

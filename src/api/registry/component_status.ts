@@ -20,6 +20,7 @@ async function componentStatuses({ storage }: Registry): Promise<ComponentStatus
     storeError = describeError(error);
   }
   const { isLeader, leaderId } = store.status();
+  // A `leaderId` of 0 means that there is no leader.
   const leaderError = isLeader || leaderId !== 0n ? storeError : "no leader";
   return [
     componentStatus("scheduler", leaderError),

@@ -84,6 +84,7 @@ describe("events", () => {
     const cluster = await TestCluster.started();
     await cluster.create("events", event("a"));
     await cluster.create("events", event("b"));
+    // The lease's TTL is the events' TTL of one hour, plus the five minutes during which it is shared.
     expect([...cluster.store.leases.values()]).toEqual([3600 + 300]);
     cluster.clock.advance(300_000);
     await cluster.create("events", event("c"));
@@ -96,6 +97,7 @@ describe("events", () => {
     const cluster = await TestCluster.started();
     await cluster.create("events", event("a"));
     await cluster.store.leaseRevoke(1n);
+    // Add a dummy lease, so that the test store does not reuse the revoked ID for its next lease.
     cluster.store.leases.set(7n, 1);
     await cluster.create("events", event("b"));
     expect(await cluster.list("events")).toHaveLength(1);

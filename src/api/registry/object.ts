@@ -16,8 +16,8 @@ export interface ApiObject extends KubeObject {
 export type StoredObject = Observed<KubeObject> & { readonly [field: string]: unknown };
 
 /**
- * Returns a mutable copy of a stored object. metadata.managedFields is not copied, so the caller may replace that field
- * but must not modify its contents.
+ * Returns a mutable copy of a stored object. The copy shares metadata.managedFields with the original, so the caller
+ * may replace that field but must not modify its contents.
  */
 export function draftOf(object: StoredObject): ApiObject {
   const { managedFields, ...metadata } = object.metadata;

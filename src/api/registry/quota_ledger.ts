@@ -14,7 +14,10 @@ import type { CommitResult, ObjectChange, ObjectStorage } from "./storage/object
 import { encodeStored } from "./storage/stored_value.ts";
 import type { WatchedObjects } from "./watch/watched_objects.ts";
 
-/** A write that is charged against quotas, together with the previous object. */
+/**
+ * A write that is charged against quotas. `put` is the new object, and is absent for a deletion. `old` is the previous
+ * object.
+ */
 export interface QuotaChange extends ObjectChange {
   readonly old: StoredObject | undefined;
 }
@@ -36,8 +39,8 @@ export class QuotaLedger {
   readonly #quotas: WatchedObjects;
   readonly #clock: Clock;
   /**
-   * Per-namespace locks, as the promise of the last queued write. Writes in a namespace with quotas are serialized,
-   * because most concurrent writes would otherwise conflict on the quota object.
+   * One lock per namespace. Each value is the promise of the last queued write. Writes in a namespace with quotas run
+   * one at a time, because concurrent writes would usually conflict on the quota object.
    */
   readonly #locks = new Map<string, Promise<unknown>>();
 
@@ -48,9 +51,9 @@ export class QuotaLedger {
   }
 
   /**
-   * Performs the write by calling `commit` with the quota updates added to the transaction. Throws Forbidden if a quota
-   * does not allow the write. Returns the outcome of `commit`, where `isCommitted: false` means that the object or
-   * another compared key has changed.
+   * Adds the quota updates to the write's transaction, then calls the `commit` callback and returns its result.
+   * `isCommitted: false` means that a concurrent write changed the object, or another key that the transaction checks.
+   * Throws Forbidden if a quota does not allow the write.
    */
   async commit(
     kind: AnyKind,
@@ -80,8 +83,8 @@ export class QuotaLedger {
     quotaChange: QuotaChange,
     commit: (change: ObjectChange) => Promise<CommitResult>,
   ): Promise<CommitResult> {
-    // If the cache has no quota for the namespace, skip the read: the transaction's comparison detects a newly created
-    // quota. If the cache has a quota, read the quotas from the store, so that stale usage never rejects a write.
+    // Read the quotas from the store, so that stale usage never rejects a write. Skip that read if the cache shows no
+    // quotas in the namespace. Skipping is safe, because the transaction fails if a quota has just been created.
     let quotas = cachedQuotas.length === 0 ? cachedQuotas : await this.#readQuotas(namespace);
     for (let attempt = 1; ; attempt++) {
       const puts = this.#planUsageUpdates(kind, quotas, quotaChange);
@@ -97,7 +100,7 @@ export class QuotaLedger {
       )
         return outcome;
       const currentQuotas = await this.#readQuotas(namespace);
-      // The quotas are unchanged, so a different comparison failed.
+      // If the quotas are unchanged, the transaction failed for another reason, so do not retry here.
       if (newestRevision(currentQuotas) === newestRevision(quotas)) return outcome;
       quotas = currentQuotas;
     }
@@ -132,8 +135,8 @@ export class QuotaLedger {
       if (put) this.#checkLimits(kind, quota, put, delta);
       const draft = draftOf(storedQuota);
       const newUsage = Object.entries(used).map(([name, text]) => [name, addToUsage(text, delta.get(name))] as const);
-      // Write the quota even if its usage is not known yet. A concurrent recount by the quota controller then gets a
-      // conflict, and starts again.
+      // Write the quota even if it has no `status.used` yet. If the quota controller is counting right now, this write
+      // makes its update conflict, so it counts again and includes this change.
       draft.status = { ...quota.status, ...(newUsage.length > 0 ? { used: Object.fromEntries(newUsage) } : {}) };
       operations.push({ type: "put", key: keyBytes(quotaKey), value: encodeStored(draft) });
     }

@@ -28,10 +28,13 @@ export interface Registry {
   readonly log: Log;
   readonly authorizer: Authorizer;
   readonly admission: readonly AdmissionPlugin[];
+  /** Distributes the store's change events to all watches. */
   readonly hub: WatchHub;
   readonly watchFilters: WatchFilters;
   readonly indexes: FieldIndexes;
+  /** The etcd-style leases that make objects such as Events expire. */
   readonly ttlLeases: TtlLeases;
+  /** The renewals of node Lease objects that are kept in memory. */
   readonly leaseRenewals: LeaseRenewals;
   readonly quotas: QuotaLedger;
   /** Used to query nodes for resource metrics. */
@@ -41,7 +44,9 @@ export interface Registry {
    * for Services is "services.".
    */
   readonly allocators: ReadonlyMap<string, ValueAllocator>;
-  /** The handlers for requests that store nothing: reviews and ServiceAccount token requests. */
+  /**
+   * The handlers for create requests that store nothing, such as TokenReviews, SubjectAccessReviews and TokenRequests.
+   */
   readonly procedures: Procedures;
   /** Called after each update that is stored. */
   readonly onUpdated: ChangeListener | undefined;
@@ -51,7 +56,8 @@ export interface Registry {
 export type ChangeListener = (scope: RequestScope, old: StoredObject, updated: StoredObject) => void;
 
 /**
- * Allocates values that only one object can hold, such as a ClusterIP. Each allocated value is a separate store key.
+ * Allocates values that only one object can hold, such as a ClusterIP. Each allocated value is reserved by its own key
+ * in the store.
  */
 export interface ValueAllocator {
   /**

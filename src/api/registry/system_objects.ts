@@ -121,7 +121,7 @@ async function ensureIpAddressObjects(api: ApiCore): Promise<void> {
   }
 }
 
-/** Creates the object if it is missing. If `update` is true, an existing object is overwritten. */
+/** Creates the object if it is missing. If `overwrite` is true, an existing object is overwritten. */
 async function ensure(
   api: ApiCore,
   resource: CoreRequest["resource"],
@@ -150,7 +150,7 @@ async function ensure(
   try {
     await send("create");
   } catch (error) {
-    // Another server created it first.
+    // Ignore AlreadyExists, which means that another server created the object first.
     if (!isAlreadyExists(error)) throw error;
   }
 }

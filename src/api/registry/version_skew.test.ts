@@ -1,6 +1,6 @@
 /**
- * Tests that stored objects stay usable across Kubernetes versions. It covers fields behind a disabled feature gate,
- * and validation rules and defaults that are newer than an object.
+ * Tests that stored objects stay usable across Kubernetes versions. A field may be behind a disabled feature gate, or a
+ * validation rule or default may have been added after the object was stored.
  */
 import { describe, expect, test } from "bun:test";
 import { rejectionOf, TestCluster, valueAt } from "./cluster.test_support.ts";
@@ -12,6 +12,7 @@ const mergePatchType = "application/merge-patch+json";
 const metadata = { name: "a" };
 const containers = [{ name: "main", image: "nginx" }];
 const strictOptions = { query: { fieldValidation: "Strict" } };
+/** Marks a create as a restore from a backup. */
 const restoreOptions = { query: { restored: "true" } };
 const messageOf = async (request: Promise<unknown>) => (await rejectionOf(request)).message;
 

@@ -183,8 +183,9 @@ const Boat = message("example.com.Boat", {
 });
 
 /**
- * Boats have `colour` in v1 and `hull` in v2. Conversion is asynchronous, as with a webhook. The tests below pass
- * "events" as a placeholder for the resource, and override it with the boats resource.
+ * Returns a registry with a test kind, Boat. Its field `colour` in v1 is named `hull` in v2. Conversion is
+ * asynchronous, as with a webhook. The tests below pass "events" as the resource name, but that is only a placeholder:
+ * `viaVersion` redirects each request to the boats resource.
  */
 function registryWithBoats(storedVersion: string, convert: () => Promise<void>): KindRegistry {
   const versions: Versions = {
@@ -246,7 +247,7 @@ describe("a kind with asynchronous conversion", () => {
       done = true;
     });
     while (!done) {
-      // Complete the newest first, because conversions can finish in any order.
+      // Complete the newest conversion first, to test conversions that finish out of order.
       pendingConversions.pop()?.();
       await Promise.resolve();
     }
@@ -313,6 +314,7 @@ test("a MutatingAdmissionPolicy created as v1 is stored as v1beta1 for older rel
   const { object } = await create("Object{data: {'a': 'b'}}");
   expect(object).toMatchObject({ apiVersion: `${group}/v1` });
   const { kvs } = await cluster.store.range({ key: new TextEncoder().encode(`/registry/${group}/${plural}/p`) });
+  // The first byte of a stored value is the format version.
   expect(JSON.parse(new TextDecoder().decode(kvs[0]?.value.subarray(1))).apiVersion).toBe(`${group}/v1beta1`);
   const body = { metadata: { name: "p" }, spec: { policyName: "p" } };
   const resource = { group, version: "v1", plural: "mutatingadmissionpolicybindings" };

@@ -6,7 +6,10 @@ import type { HubEvent } from "./watch/hub.ts";
 /** A result that is synchronous unless it requires a webhook call. */
 export type MaybePromise<T> = T | Promise<T>;
 
-/** Cached conversions, by kind. A changed CRD creates new kind objects, so its old conversions are no longer found. */
+/**
+ * Cached conversions, by kind. When a CRD changes, its kind objects are replaced, which invalidates their cache
+ * entries.
+ */
 const conversions = new WeakMap<AnyKind, WeakMap<StoredObject, MaybePromise<StoredObject>>>();
 
 /**
@@ -47,7 +50,7 @@ function frozenResultAt(results: Converted, index: number): StoredObject {
   const result = results[index];
   if (result === undefined)
     throw new Error(`a conversion returned ${results.length} objects, expected at least ${index + 1}`);
-  // Safe cast: a conversion preserves the stored object's identity fields.
+  // Safe cast: a conversion preserves the metadata that a StoredObject requires.
   return deepFreeze(result as StoredObject);
 }
 
@@ -132,8 +135,8 @@ export class EventConverter {
   }
 
   /**
-   * Returns the revision up to which all events have been converted and forwarded. `receivedRevision` is the revision
-   * up to which events have been received.
+   * Returns the revision up to which all events have been converted and forwarded. The result is at most
+   * `receivedRevision`, the latest revision that the caller has received.
    */
   revision(receivedRevision: number): number {
     const first = this.#queue[0];

@@ -2,7 +2,7 @@ import { fixedCost } from "../cost.ts";
 import { type AccessDecision, type CallContext, Library } from "../functions.ts";
 import { CelError, ObjectValue } from "../values.ts";
 
-/** An authorization check that an expression requests, for an RBAC resource or a URL path. */
+/** An authorization check for an RBAC resource or a URL path, requested by a CEL expression. */
 export interface AccessCheck {
   readonly verb: string;
   /** The "namespace:name" of a service account to check instead of the requesting user. */
@@ -17,7 +17,10 @@ export interface AccessCheck {
   readonly labelSelector?: string;
 }
 
-/** The value of the variable `authorizer`. An asynchronous result suspends the evaluation (see ../DESIGN.md). */
+/**
+ * The function behind the CEL variable `authorizer`. If it returns a promise, the evaluation is suspended (see
+ * ../DESIGN.md).
+ */
 export type Authorizer = (attributes: AccessCheck) => AccessDecision | Promise<AccessDecision>;
 
 const prefix = "kubernetes.authorization.";
@@ -59,7 +62,9 @@ function check({ authorizer, attributes }: AuthorizerValue, verb: string, run: C
   return new DecisionValue(run.accessChecker.decide(JSON.stringify(request), () => authorizer(request)));
 }
 
-/** Kubernetes' cost of a check, which limits an expression to two checks. */
+/**
+ * The cost that Kubernetes assigns to one check. At this cost, only two checks fit within an expression's cost limit.
+ */
 const checkCost = fixedCost(350_000);
 const resourceCheckType = `${prefix}ResourceCheck`;
 const builderMethod =

@@ -40,6 +40,7 @@ const formats: Readonly<Record<string, NameCheck>> = {
   dns1123Subdomain: dnsSubdomainProblems,
   dns1035Label: dns1035LabelProblems,
   qualifiedName: qualifiedNameProblems,
+  // The last argument, `true`, validates the text as a name prefix, such as a generateName.
   dns1123LabelPrefix: (text) => nameProblems("label", text, true),
   dns1123SubdomainPrefix: (text) => nameProblems("subdomain", text, true),
   dns1035LabelPrefix: (text) => nameProblems("label1035", text, true),
@@ -62,7 +63,7 @@ const formats: Readonly<Record<string, NameCheck>> = {
 
 const formatValues = new Map(Object.entries(formats).map(([name, check]) => [name, new FormatValue(name, check)]));
 
-/** The cost of matching the longest of the formats' patterns. */
+/** The cost of matching a format's regex. It assumes 128 characters, an upper bound on the regex's length. */
 const patternCost = 128 * costs.pattern;
 const validateCost: CostRule = {
   estimate: ([, text = unknownSize]) => ({ cost: scaled(scaled(text, costs.text), patternCost) }),

@@ -56,7 +56,8 @@ function ipv6Text(octets: Uint8Array): string {
 }
 
 /**
- * Parses an IP address. Returns undefined if it is invalid or an IPv4-mapped IPv6 address, which Kubernetes rejects.
+ * Parses an IP address. Returns undefined for an invalid address, and also for an IPv4-mapped IPv6 address, because
+ * Kubernetes rejects those.
  */
 function parseOctets(text: string): Uint8Array | undefined {
   const family = text.length > 50 ? undefined : ipFamily(text);
@@ -134,8 +135,9 @@ const isGlobalUnicast = (ip: IpValue) =>
   !isLinkLocalUnicast(ip);
 
 /**
- * The cost of containsIP and containsCIDR in Kubernetes: two traversals of at most 16 bytes. `maskCount` is 1 for
- * containsCIDR, which also masks its argument, and 0 for containsIP. A string argument adds the cost of parsing it.
+ * Returns Kubernetes' cost rule for containsIP and containsCIDR. The base cost covers reading two addresses of at most
+ * 16 bytes each. `maskCount` is the number of extra netmask operations: 1 for containsCIDR and 0 for containsIP. A
+ * string argument adds the cost of parsing it.
  */
 function containmentCost(maskCount: number, isStringArgument: boolean): CostRule {
   return {

@@ -1,7 +1,10 @@
 import { describe, expect, test } from "bun:test";
 import { evaluateToJson } from "../cel.test_support.ts";
 
-/** The functions of Kubernetes' libraries, as its documentation describes them. A leading "!" marks an error. */
+/**
+ * Expressions and their expected results for each of Kubernetes' CEL libraries, based on the Kubernetes documentation.
+ * An expected result that starts with "!" is an error message.
+ */
 const cases: Readonly<Record<string, readonly (readonly [string, unknown])[]>> = {
   text: [
     ["'tacocat'.charAt(3) + 'abc'.charAt(3)", "o"],

@@ -60,6 +60,7 @@ const minOrMax = (name: "min" | "max") => (list: ListValue, meter: Meter) => {
   return best;
 };
 
+/** The zero value of each type that can be summed. */
 const summableZeros: readonly Value[] = [0n, new Uint(0n), 0, new Duration(0n)];
 
 /** Creates an implementation of `sum`. `zero` is the sum of an empty list, and its type depends on the overload. */
@@ -144,7 +145,7 @@ const distinctCost: CostRule = {
   estimate: ([list = unknownSize]) => allocationEstimate(times(list, list), 2),
   actual: ([list]) => 1 + costSize(list ?? null) ** 2,
 };
-/** The cost of sorting by the list in argument `index`. String items cost extra. */
+/** The cost of sorting. `index` is the position of the argument that holds the sort keys. String keys cost extra. */
 const sortCost = (index: number): CostRule => ({
   estimate: (sizes) => {
     const list = sizes[index] ?? unknownSize;

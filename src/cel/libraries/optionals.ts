@@ -35,7 +35,10 @@ function unwrap(list: ListValue, meter: Meter): Value {
   return new PlainList(present);
 }
 
-/** Implements `x[?i]`, and `x[i]` on an optional. A missing item gives an empty optional instead of an error. */
+/**
+ * Implements `x[?i]`. Also implements `x[i]` if `x` is an optional. A missing item gives an empty optional instead of
+ * an error.
+ */
 export function optionalItem(container: Value, index: Value): Value {
   const inner = container instanceof Optional ? container.value : container;
   if (inner === undefined) return new Optional();

@@ -5,6 +5,7 @@ import { CelError, ObjectValue } from "../values.ts";
 /** A semantic version, such as `semver("1.2.3-rc.1")`. */
 export class VersionValue extends ObjectValue {
   readonly typeName = "kubernetes.Semver";
+  /** The major, minor and patch numbers. */
   readonly numbers: readonly [bigint, bigint, bigint];
   readonly prerelease: readonly string[];
   constructor(numbers: readonly [bigint, bigint, bigint], pre: readonly string[]) {
@@ -44,6 +45,7 @@ function compareVersions(a: VersionValue, b: VersionValue): number {
     const other = b.numbers[at] ?? 0n;
     if (number !== other) return number < other ? -1 : 1;
   }
+  // A version without a prerelease part is greater than one with it.
   if (a.prerelease.length === 0 || b.prerelease.length === 0)
     return Math.sign(b.prerelease.length - a.prerelease.length);
   for (const [at, part] of a.prerelease.entries()) {

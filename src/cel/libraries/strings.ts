@@ -44,8 +44,8 @@ function substring(text: string, from: bigint, to: bigint | undefined, meter: Me
 }
 
 /**
- * Replaces up to `limit` occurrences, or all of them if `limit` is negative. The result's size is charged to the meter
- * before the result is built.
+ * Replaces up to `limit` occurrences, or all of them if `limit` is negative. Counts the result's size against the work
+ * limit first, so that an oversized result is never built.
  */
 function replace(text: string, old: string, replacement: string, limit: bigint, meter: Meter): string {
   if (limit === 0n) return text;
@@ -96,7 +96,7 @@ function trimSpace(text: string): string {
 const convertAsciiCase = (text: string, pattern: RegExp, convert: (char: string) => string) =>
   text.replace(pattern, convert);
 
-/** The cost of a function that traverses a string once and returns a string that is no longer than the input. */
+/** The cost of a function that traverses a string once. Its result is at most as long as its input. */
 const singlePassCost: CostRule = traversalCost(0, costs.text, ([text = unknownSize]) => text);
 const twoPassFactor = 2 * costs.text;
 

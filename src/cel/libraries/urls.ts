@@ -73,7 +73,7 @@ function queryMap({ query }: UrlValue, meter: Meter): Value {
     const key = decodeQueryPart(at < 0 ? pair : pair.slice(0, at));
     const value = decodeQueryPart(at < 0 ? "" : pair.slice(at + 1));
     if (pair === "" || pair.includes(";") || key === undefined || value === undefined) continue;
-    // The "s" prefix marks a string key in a PlainMap.
+    // PlainMap indexes each entry by a type prefix followed by the key. The prefix for strings is "s".
     const existing = entries.get(`s${key}`);
     if (existing) existing[1].push(value);
     else entries.set(`s${key}`, [key, [value]]);

@@ -20,7 +20,7 @@ export interface Reconciliation {
   readonly operation: "none" | "create" | "update" | "recreate";
   /** The existing object has the annotation autoupdate: "false", so it must not be changed. */
   readonly isProtected: boolean;
-  /** Report lines that list the missing entries that were added and the extra entries that were removed. */
+  /** The lines to print about the rules or subjects that were added and removed. */
   readonly notes: readonly string[];
 }
 

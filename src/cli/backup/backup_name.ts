@@ -5,8 +5,8 @@ import { baseName } from "../path.ts";
 import { resolveLocation } from "./destination.ts";
 
 /**
- * Returns the file name of a backup. `file` is either a bare name or a path. Throws if `file` is not named like a
- * backup, or is a path outside `destination`, the directory or bucket that the backup schedule writes to.
+ * Returns the file name of a backup. `file` is either a bare name or a path. `destination` is the backup schedule's
+ * directory or bucket. Throws if `file` is not named like a backup, or is a path outside `destination`.
  */
 export function backupNameIn(cli: Cli, destination: string, file: string): string {
   const name = baseName(file);

@@ -55,7 +55,10 @@ export async function openDestination(cli: Cli, text: string, access?: S3Access)
   );
 }
 
-/** Decrypts a backup and verifies all of its contents. */
+/**
+ * Decrypts a backup and verifies all of its contents. With `versions: "check"`, the stored objects are verified but not
+ * kept in memory.
+ */
 export async function readBackup(
   cli: Cli,
   file: string,

@@ -1,4 +1,7 @@
-/** Reads the passphrase or age keys for a backup from flags, the environment or a terminal prompt. */
+/**
+ * Reads a backup's passphrase or encryption keys from flags, the environment or a terminal prompt. Backups are
+ * encrypted in the "age" format, which calls a public key a recipient and a private key an identity.
+ */
 import { BackupError } from "../../additions/backup/backup_error.ts";
 import { type Decryption, type Encryption, identitiesIn, lightWorkFactor } from "../../additions/backup/encryption.ts";
 import { DiskError } from "../../env/disk.ts";
@@ -35,7 +38,7 @@ export async function readEncryptionKey(cli: Cli, { passphraseFile, recipient }:
 
 /**
  * Lowers the work factor of the passphrase key derivation if the host has little memory, and warns about it. The
- * default of the age encryption format needs 256 MiB, which would cause pod evictions on such a host.
+ * default work factor needs 256 MiB, which would cause pod evictions on such a host.
  */
 export async function adaptEncryptionToMemory(
   encryption: Encryption,

@@ -75,7 +75,9 @@ export async function restoreCluster(cli: Cli, source: RestoreSource, flags: Clu
     await withSizes(resticRepository, chosen.paths),
   ];
   const images = contents.images(imageFilter(() => allObjects(cli, backup, revision)));
+  // A plan with host paths has version 2, so that an older release rejects it instead of ignoring the paths.
   const version = paths.length === 0 ? 1 : 2;
+  // The server later records in `begun` which volumes and paths it has started to restore.
   const plan: ClusterPlan = { version, source: path, repository, nodeMap, volumes, paths, images, begun: [] };
   if (resticRepository !== undefined) await checkSpace(cli, plan, dataDir);
   await cli.print(`Restoring cluster ${manifest.clusterUid} with its objects of ${manifest.created}`);
@@ -145,8 +147,7 @@ const totalBytes = (items: readonly (PendingVolume | PendingPath)[]) =>
   items.reduce((sum, { bytes = 0 }) => sum + bytes, 0);
 
 /**
- * Returns true if the data of `node` is restored on this host, that is, if --map-node does not map `node` to another
- * node.
+ * Whether the data of `node` is restored on this host. This is the default, unless --map-node sends the data elsewhere.
  */
 const isRestoredHere = ({ nodeMap }: ClusterPlan, node: string | undefined) =>
   mappedNode(nodeMap, node ?? "") === undefined;
@@ -179,7 +180,7 @@ async function checkSpace(cli: Cli, plan: ClusterPlan, dataDir: string): Promise
     ({ volume, oldNode }) =>
       !isReplicated(volume) && imageVolumeOf(volume) === undefined && isRestoredHere(plan, oldNode),
   );
-  // If this host still has volume directories, they are kept instead of restored, so skip the check.
+  // Skip the check if this host still has volume directories, because existing volumes are kept instead of restored.
   if ((await files.list(storageDirectory)).some((name) => name.startsWith("pvc-"))) return;
   await check("the volumes need", storageDirectory, totalBytes(localVolumes));
   for (const { title, path, oldNode, bytes = 0 } of plan.paths)
@@ -231,7 +232,8 @@ async function warnAboutHostPaths(cli: Cli, plan: ClusterPlan, unsavedPaths: rea
     await cli.warn(
       `WARNING: workloads mount these host paths, which are NOT IN BACKUPS and may be missing: ${[...missingPaths].join(", ")}. Put them in place. Until then, a pod waits for a missing file, and gets an empty directory for a missing directory`,
     );
-  // If this host was already a node, it does not replace the other nodes, so their paths cannot collide here.
+  // Paths collide if several old nodes are restored onto one new host. Skip that warning if this host was already a
+  // node, because it then does not replace the other nodes.
   if (await exists(`${dataDir}/kubelet`)) return;
   for (const { path, oldNode } of collidingPaths(plan.paths, (node) => mappedNode(plan.nodeMap, node) ?? ""))
     await cli.warn(

@@ -19,6 +19,7 @@ import { type DecryptionFlags, readDecryptionKey } from "./keys.ts";
 export interface SourceFlags extends DecryptionFlags {
   /** The time of --at, in milliseconds since the Unix epoch. */
   readonly at?: number | undefined;
+  /** False for --no-volumes. */
   readonly volumes: boolean;
   readonly recoverKey?: boolean | undefined;
 }
@@ -41,8 +42,8 @@ export interface OpenedSource extends RestoreSource {
 }
 
 /**
- * Opens the backup at `pathOrUrl`, which is an archive file or a destination (a directory or bucket) to choose an
- * archive from. `clusterUid` identifies the running cluster to restore into.
+ * Opens the backup at `pathOrUrl`. If that is a destination (a directory or bucket) instead of a single archive file,
+ * chooses one of its archives. `clusterUid` identifies the running cluster to restore into.
  */
 export async function openSource(
   cli: Cli,
@@ -51,6 +52,7 @@ export async function openSource(
   clusterUid?: string,
 ): Promise<OpenedSource> {
   const location = resolveLocation(cli, pathOrUrl).replace(/(?<=.)\/+$/, "");
+  // An archive's file name ends with ".age", after its encryption format.
   const files = location.endsWith(".age") ? undefined : await listIfDestination(cli, location);
   if (files === undefined && flags.at !== undefined)
     throw new UsageError(`--at chooses among the backups in a directory or bucket, and ${location} is not one`);
@@ -79,7 +81,9 @@ class Archives implements ArchiveReader {
   readonly #destination: Destination;
   readonly #flags: SourceFlags;
   #decryption: Decryption | undefined;
-  /** Caches the first and the most recent archive read, because the chosen archive is usually one of these two. */
+  /**
+   * Holds the first archive that was read and the latest one, because the chosen archive is usually one of these two.
+   */
   readonly #cache: { readonly name: string; readonly backup: Backup }[] = [];
 
   private constructor(cli: Cli, to: string, destination: Destination, flags: SourceFlags) {
@@ -97,7 +101,8 @@ class Archives implements ArchiveReader {
     return this.#read(name).then(
       ({ backup }) => backup.manifest.clusterUid,
       (error: unknown) => {
-        // Skip an archive if the key does not decrypt it. Also skip a damaged archive if a newer archive was readable.
+        // Skip an archive if the key does not decrypt it. Skip a damaged archive only if a newer one was readable,
+        // which is the case if the cache is not empty.
         if (error instanceof WrongKeyError || (error instanceof BackupError && this.#cache.length > 0))
           return undefined;
         throw error;
@@ -106,15 +111,16 @@ class Archives implements ArchiveReader {
   }
 
   /**
-   * Throws if an archive that the user's key cannot decrypt belongs to the same cluster as the `chosen` archive. An
-   * archive belongs to that cluster if the chosen archive's restic password decrypts that archive's manifest.
+   * Throws if any of `undecryptableArchives` is from the same cluster as the `chosen` archive. Each archive has a
+   * separate manifest file, which is encrypted with its cluster's restic password. So two archives are from the same
+   * cluster if the password from one decrypts the manifest of the other.
    */
   async rejectUndecryptableFromSameCluster(undecryptableArchives: readonly string[], chosen: string): Promise<void> {
     if (undecryptableArchives.length === 0) return;
     const password = passwordIn((await this.#read(chosen)).backup, this.#cli.env.random);
     for (const name of undecryptableArchives) {
       const manifest = password && (await tryReadManifest(this.#destination, name, password));
-      // Reading the archive throws the wrong-key error.
+      // If the archive is from the same cluster, read it in order to throw its WrongKeyError.
       if (manifest && !(manifest instanceof BackupError)) await this.#read(name);
     }
   }

@@ -11,6 +11,8 @@ const sizeText = (bytes: number) =>
   formatQuantity(quantityOf(bytes, bytes % 1024 ** 2 === 0 ? "BinarySI" : "DecimalSI"));
 
 export async function printSettings(cli: Cli, schedule: BackupSchedule): Promise<void> {
+  // The stored schedule names its encryption settings `seal`, and its destination `to`. `volumes` is false if volume
+  // backups are turned off, and undefined if the schedule has no such setting.
   const { volumes, seal: encryption } = schedule;
   await cli.print(`"${schedule.schedule}" to ${schedule.to}, ${describeRetention(schedule)} are kept`);
   const contents = !volumes ? "only objects" : `volume data, ${volumes.bindMounts ? "with" : "without"} bind mounts`;
@@ -37,12 +39,14 @@ export async function printResult(cli: Cli, state: BackupState | undefined): Pro
   await cli.print(
     state?.last === undefined ? "no backup taken yet" : `last: ${state.last} (${state.file}), next: ${state.due}`,
   );
+  // `checked` is the time of the last successful integrity check.
   if (state?.checked !== undefined) await cli.print(`volume data was last read back: ${state.checked}`);
   if (state?.volumeProblem !== undefined)
     await cli.warn(`WARNING: the last backup is INCOMPLETE: ${printable(state.volumeProblem)}`);
   if (state?.checkProblem !== undefined)
     await cli.warn(`WARNING: volume data cannot be read back: ${state.checkProblem}`);
   if (state?.pruneProblem !== undefined) await cli.warn(`warning: cannot delete old backups: ${state.pruneProblem}`);
+  // `unadopted` is the number of old backups that another schedule wrote.
   if (state?.unadopted !== undefined)
     await cli.warn(
       `note: backups from before a restore or from an earlier schedule are not pruned (${state.unadopted} found). To include them: wherry backup adopt`,

@@ -43,6 +43,7 @@ export async function verifyVolumes(
     );
   const password = await readKeyFile(destination, backup, decryption);
   if (password === undefined) {
+    // Archives from earlier releases do not record `hasVolumeData`.
     if (hasVolumeData === undefined && !(await destination.contains(manifestFileName(backup))))
       return reportNoVolumeData(cli, "note: there is no key file beside this backup, so it has no volume data");
     throw missingFileError(
@@ -70,6 +71,7 @@ export async function verifyVolumes(
         `${location} has no data of this backup, which failed or was interrupted: use another backup`,
       );
     await cli.warn(`Reading back all data in ${location}`);
+    // Part 1 of 1 means that all data is read.
     await repository.check({ part: 1, parts: 1 });
     return manifest === undefined
       ? listTaggedSnapshots(taggedSnapshots)
@@ -78,6 +80,7 @@ export async function verifyVolumes(
     if (!(error instanceof ResticError && error.code === "NotInstalled")) throw error;
     await cli.warn(`WARNING: the volume data was NOT verified, because ${error.message}`);
     return {
+      // Report only the items with a `gap`, which is the recorded reason why an item has no good snapshot.
       ...checkManifestItems(manifest?.items.filter(({ gap }) => gap !== undefined) ?? [], undefined),
       isUnread: true,
     };

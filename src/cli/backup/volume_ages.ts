@@ -23,6 +23,7 @@ function nameOf({ volume, title }: Item): string {
 /** Builds the table. Returns undefined if the cluster has no volumes. */
 export async function volumeAgeTable(client: Client, nowMs: number): Promise<string | undefined> {
   const statuses = await readItemStatuses(client);
+  // Leave out system directories, sockets and devices, because they are never backed up.
   const items = takeInventory(await readInventoryInput(client)).filter(({ coverage }) => coverage.action !== "system");
   const rows = items.map((item) => {
     const { lastGood, lastAttempt } = backupStatusOfItem(item, statuses) ?? {};

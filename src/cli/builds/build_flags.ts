@@ -1,4 +1,4 @@
-/** Turns the flags of `wherry build` into a build. */
+/** Prepares an image build from the flags of `wherry build`. */
 import { BuildFailed } from "../../additions/builds/protocol.ts";
 import type { BuildSecret } from "../../additions/compose/service_builds.ts";
 import { type PreparedBuild, prepareBuild } from "../../additions/deploy/builds/prepare.ts";
@@ -7,7 +7,10 @@ import { UsageError } from "../errors.ts";
 import { absolutePath, baseName } from "../path.ts";
 import { diskBuildFiles } from "./disk_files.ts";
 
-/** The values of `docker build`'s flags of the same names. Paths are relative to the working directory. */
+/**
+ * The flags of `wherry build`, which work like the `docker build` flags with the same names. Paths are relative to the
+ * working directory.
+ */
 export interface BuildFlags {
   readonly name?: string | undefined;
   readonly file?: string | undefined;

@@ -8,6 +8,9 @@ import { clearProgress, withProgress } from "../images/progress.ts";
 export const archiveWithProgress = (cli: Cli, context: PackedContext) =>
   withProgress(cli, "Uploading", context.sizeBytes, context.archive());
 
+/**
+ * Prints one event. A "placed" event means that the build was assigned to a node, where `ahead` other builds run first.
+ */
 export async function showBuildEvent(cli: Cli, event: BuildEvent, context: PackedContext): Promise<void> {
   // An event can arrive during the upload, when the cursor is at the end of the progress line.
   await clearProgress(cli);

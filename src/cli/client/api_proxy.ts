@@ -6,8 +6,8 @@ import { describeError } from "../../env/log.ts";
 /** Access rules for the local API proxy, which forwards requests with the kubeconfig's credentials. */
 export interface ApiProxyRules {
   /**
-   * Called with the hostname (without the port) of the Host header and of the Origin header. If either is not accepted,
-   * the proxy responds with 403.
+   * Whether a hostname (without the port) is allowed. The proxy checks both the Host header and the Origin header, and
+   * responds with 403 if either is rejected.
    */
   acceptsHost(host: string): boolean;
   /** Called with the normalised path, so that encoding cannot bypass the rule. */

@@ -8,6 +8,11 @@ import { connectionFailure } from "./connection_errors.ts";
 const root = join(import.meta.dirname, "..", "..", "..");
 const program = join(import.meta.dirname, "testdata", "connection_outcomes.ts");
 const deno = join(root, "node_modules", "@deno", `linux-${process.arch}-glibc`, "deno");
+/**
+ * The expected message for each scenario in connection_outcomes.ts. "reached" means that the request got through to the
+ * server. `serverName` is the success case, `wrongName` connects by IP address without a TLS server name, and
+ * `wrongServerName` sets a name that the certificate lacks.
+ */
 const expected = {
   serverName: /reached$/,
   wrongName: /certificate is not valid for "127.0.0.1".*--tls-san 127.0.0.1/,

@@ -21,7 +21,7 @@ function explanations(name: string): readonly (readonly [RegExp, string])[] {
     ],
     [
       /SELF.SIGNED|UNABLE_TO_(VERIFY|GET_ISSUER)|UnknownIssuer|BadSignature|CERT_SIGNATURE|CERT_UNTRUSTED/i,
-      // Deno reports an expired certificate with the same code.
+      // On Deno, also mention expiry, because Deno uses the same error code for expired and untrusted certificates.
       `its certificate is not signed by the CA in your kubeconfig${"Deno" in globalThis ? ", or has expired or is not valid yet" : ""}. Check the address; if the cluster was re-created, get its kubeconfig with "wherry connect"`,
     ],
     [
@@ -60,7 +60,7 @@ function codesAndMessages(error: unknown): string {
 
 /**
  * Converts a network or TLS error into a ConnectionFailed error with an explanation. The original error is not attached
- * as the cause, because callers would print it.
+ * as the cause, because callers would then print its raw message too.
  */
 export function connectionFailure({ server, tls }: ClusterAccess, error: unknown): ConnectionFailed {
   const host = server.replace(/^https?:\/\//, "");

@@ -79,8 +79,8 @@ export function httpConnection({
   const textOf = (response: Response, signal: AbortSignal | undefined) =>
     response.text().catch((error: unknown) => Promise.reject(streamError(error, signal)));
   /**
-   * Converts an error response into an Error. An HTML body with a status below 500 means that the server is not an API
-   * server, unless the response came through the proxy subresource.
+   * Converts an error response into an Error. An HTML body with a status below 500 suggests that the URL does not point
+   * to an API server. Proxy subresources are exempt, because they can relay HTML from a pod or Service.
    */
   const errorFromResponse = (path: string, status: number, body: string): Error =>
     /^\s*<(!doctype|html)/i.test(body) && status < 500 && !path.includes("/proxy")

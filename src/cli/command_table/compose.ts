@@ -6,6 +6,7 @@ export const composeCommands: readonly CommandEntry[] = [
     example: "wherry compose up -d",
     group: "workloads",
     summary: "Run a Docker Compose project in a namespace of its own",
+    // The flags that may come before the subcommand, each mapped to its long name.
     leadingFlags: {
       "-f": "--file",
       "-p": "--project-name",
@@ -19,6 +20,7 @@ export const composeCommands: readonly CommandEntry[] = [
       "--progress": "--progress",
       "--parallel": "--parallel",
     },
+    // Docker Compose subcommands that Wherry lacks, each mapped to the command to use instead.
     unsupportedSubcommands: {
       events: "wherry events -n NAMESPACE",
       kill: "wherry compose stop --timeout 1",

@@ -8,6 +8,10 @@ export interface CommandEntry {
   readonly name: string;
   readonly aliases?: readonly string[];
   readonly summary: string;
+  /**
+   * The section of `wherry --help` that lists the command. "node" is for administering Wherry itself, such as backups
+   * and upgrades. "nodes" is for working with Nodes and their images.
+   */
   readonly group: "node" | "cluster" | "objects" | "workloads" | "pods" | "nodes";
   /**
    * The kind of argument that shell completion offers: "objects" is TYPE NAME or TYPE/NAME, "pods" is a pod name or
@@ -18,9 +22,9 @@ export interface CommandEntry {
   /** The example in the `--help` of a command that only groups subcommands. */
   readonly example?: string;
   /**
-   * For a command group: the flags that may come before the subcommand, as in `compose -f FILE up`. Each takes a value.
-   * The record maps each flag to its long name. The subcommand receives the long name, because it may use the short
-   * flag for another option.
+   * The flags that may come before a subcommand, as in `compose -f FILE up`. Each flag takes a value, and is mapped to
+   * its long name. The subcommand receives the long name, because the short name can mean something else there, as in
+   * `compose logs -f`.
    */
   readonly leadingFlags?: Readonly<Record<string, string>>;
   /** For a command group that imitates another tool: maps each unsupported subcommand to the command to use instead. */

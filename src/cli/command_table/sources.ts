@@ -1,5 +1,9 @@
 import type { CommandEntry } from "./entry.ts";
 
+/**
+ * The commands for deploying apps. A "source" is a Git repository that the cluster deploys from. A "hazard" is a risky
+ * change that waits for the user's approval.
+ */
 export const sourcesCommands: readonly CommandEntry[] = [
   {
     name: "deploy",

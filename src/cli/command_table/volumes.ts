@@ -1,5 +1,9 @@
 import type { CommandEntry } from "./entry.ts";
 
+/**
+ * The commands for volume data. "Kept data" is a volume's old data, which is preserved after a failover, a rollback or
+ * a restore.
+ */
 export const volumesCommands: readonly CommandEntry[] = [
   {
     name: "volume",

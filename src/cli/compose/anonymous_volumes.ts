@@ -23,6 +23,7 @@ export async function planAnonymousVolumeRenewal(
   const existingWorkloads = await listObjects(cli, target, workloadKinds);
   const requestFor = (workloadNames: readonly string[]): RemovalRequest => ({
     ...{ namespace: target.namespace, project: target.name, volumes: true, onlyToTrash: true, allow },
+    // Keep the workloads' Services, ConfigMaps and similar objects, because the workloads are re-created right away.
     keepsAttached: true,
     workloads: [...existingWorkloads, ...workloads].filter(({ name }) => workloadNames.includes(name)).map(refOf),
     declaredMounts: composed.services
@@ -32,6 +33,8 @@ export async function planAnonymousVolumeRenewal(
   const affected: string[] = [];
   for (const name of names) {
     const preview = await withHazardHints(checkRemoval(cli, requestFor([name])));
+    // Named and external volumes are expected to be kept. Any other kept PVC is an anonymous volume that cannot be
+    // replaced.
     const keptClaim = preview.kept.find(
       ({ object, reason }) => isClaim(object) && !/Compose file|external/.test(reason),
     );

@@ -28,7 +28,7 @@ export interface ProjectApplyOptions {
   readonly allow: readonly string[] | undefined;
   /** The objects from the non-Compose files on the command line. */
   readonly others: readonly Manifest[];
-  /** Applies `others`. They are applied before the Compose project, because the project may depend on them. */
+  /** Applies `plainManifests`. They are applied before the Compose project, because the project may depend on them. */
   applyOthers(): Promise<void>;
   /** Applies one object according to the command's flags. */
   write(manifest: Manifest): Promise<Applied>;
@@ -42,7 +42,7 @@ export async function applyProject(
   options: ProjectApplyOptions,
 ): Promise<boolean> {
   const { allow, isDry, others } = options;
-  // The local Docker builds the services' tags, which replace any images that the cluster has built.
+  // With --build, plan again without the cluster-built images, because the local Docker's builds replace them.
   const deployment = options.builds ? await replanned(cli, planned, {}) : planned;
   const { target, composed, bundle } = deployment;
   const context = await deployContext(cli);
@@ -85,7 +85,7 @@ export async function applyProject(
         await cli.warn(
           `note: ${image} is not built, so the nodes use the image they already have. Use --build to build it and push it to the nodes`,
         );
-    // Starting a pod may pull a newer image, which leaves other services running the old one. So if any workload
+    // Starting a pod may pull a newer image for a tag that other services also use. So if any workload
     // changes, check the images of all containers and re-create the outdated services, as `compose up` does.
     const startsPods = result.changes.some(({ object, action }) => isWorkload(object) && action !== "unchanged");
     const shouldCheckAllImages = startsPods && (await cli.env.runningNode()) !== undefined;

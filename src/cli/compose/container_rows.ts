@@ -12,7 +12,7 @@ import { startPeriodMs } from "./readiness.ts";
 import type { Target } from "./target.ts";
 import { containersIn, serviceNamesIn } from "./workload_fields.ts";
 
-/** The data needed to build a project's rows. `published` lists the project's Services. */
+/** The data needed to build a project's rows. `services` describes its Compose services. */
 export interface RowContext {
   readonly target: Target;
   readonly services: Services;
@@ -55,6 +55,7 @@ export function publishersOf({ published }: Pick<RowContext, "published">, conta
   const numberOf = (target: unknown) =>
     container.pod.spec.containers.flatMap(({ ports = [] }) => ports).find(({ name }) => name === target)
       ?.containerPort ?? Number(target);
+  // Index 0 marks a one-off container of `compose run`, which no Service routes to.
   const loadBalancerPorts = (container.index === 0 ? [] : published)
     .filter(({ spec }) => spec.type === "LoadBalancer" && spec.selector?.[composeServiceLabel] === container.name)
     .flatMap(publishedPortsOf)

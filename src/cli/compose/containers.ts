@@ -156,9 +156,9 @@ export interface Services {
 }
 
 /**
- * Finds the project's workloads and selects the `wanted` services, or all services if `wanted` is empty. Throws if a
- * service is unknown. With `isLimitedToFile`, an empty `wanted` selects only the services that the Compose file defines
- * and enables.
+ * Finds the project's workloads and selects the services in `requestedNames`. Throws if a service is unknown. If no
+ * names are given, selects all deployed services, or with `isLimitedToFile`, the services that the Compose file
+ * enables.
  */
 export async function findServices(
   cli: Cli,

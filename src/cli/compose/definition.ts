@@ -32,9 +32,12 @@ export interface Definition {
   /** The generated values of variables such as SERVICE_PASSWORD_DB. They are stored in the cluster on deploy. */
   readonly generated: Readonly<Record<string, string>>;
   withGenerated(values: Definition["generated"]): Promise<Definition>;
-  /** The saved flags of `wherry deploy` with which the files were read. */
+  /** The flags that an earlier `wherry deploy` saved. They were applied when the files were read. */
   readonly settings?: SavedSettings | undefined;
-  /** Set for an app without a Compose file, whose port depends on its built image. */
+  /**
+   * Returns the project for the given built images. Set only for an app with just a Dockerfile, because such an app
+   * gets its port from the image.
+   */
   readonly projectWith?: (images: BuiltImages) => Project;
 }
 
@@ -44,7 +47,7 @@ type DefinitionOptions = Omit<ProjectOptions, "files"> & Pick<Definition, "setti
 export interface ProjectSources {
   readonly sources: readonly Source[];
   readonly options: DefinitionOptions;
-  /** The name from -p or from the shell. */
+  /** The project name from -p, or from COMPOSE_PROJECT_NAME in the shell. */
   readonly name?: string | undefined;
 }
 
@@ -101,8 +104,8 @@ export async function findSources(cli: Cli, flags: ProjectFlags): Promise<Projec
 }
 
 /**
- * Reads the project in order to find it in the cluster. If a required variable is missing, the result has the project's
- * name but no services, because the variable may be among the project's saved settings.
+ * Reads enough of the project to find it in the cluster. A missing required variable is not an error yet, because its
+ * value may be saved in the cluster. In that case, the result has the project's name but no services.
  */
 export async function readForLookup(cli: Cli, { sources, options, name }: ProjectSources): Promise<Definition> {
   try {

@@ -19,6 +19,7 @@ import { checkRemoval, deletedObjectsOf, isClaim, noteKeptVolumes, remove, remov
 export interface ProjectDeleteOptions {
   /** Whether to delete the volumes too. If undefined, the user is prompted when stdin is a terminal. */
   readonly volumes: boolean | undefined;
+  /** The IDs of the hazards (risky changes) that the user accepted with --allow. */
   readonly allow: readonly string[] | undefined;
   readonly isDry: boolean;
   readonly graceSeconds: number | undefined;
@@ -46,6 +47,7 @@ export async function deleteProject(
   const names = claims.map(({ name }) => name).join(", ");
   const volumes = options.volumes ?? (claims.length > 0 && (await confirmVolumeDeletion(cli, names)));
   const request = { ...base, volumes };
+  // Exit with code 2 if a hazard was not accepted.
   const objectsToDelete = deletedObjectsOf(await withHazardHints(checkRemoval(cli, request), 2));
   if (!volumes && claims.length > 0)
     await cli.warn(`volumes were not deleted: ${names} (use --volumes to delete them)`);

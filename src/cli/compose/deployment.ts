@@ -1,4 +1,6 @@
-/** Plans and applies all or some of a Compose project's services. Every command that deploys one uses this. */
+/**
+ * Plans and applies all or some of a Compose project's services. Every command that deploys a project uses this module.
+ */
 
 import type { BuiltImages } from "../../additions/compose/context.ts";
 import type { DomainOptions } from "../../additions/compose/domain.ts";
@@ -99,7 +101,9 @@ export async function planDeployment(
   return { target, project, services, images, composed, bundle, workloads };
 }
 
-/** Returns the domain of `wherry deploy`, unless its service belongs to a profile that `project` does not enable. */
+/**
+ * Returns the domain that `wherry deploy` saved. Returns no domain if the service behind it is in a disabled profile.
+ */
 function savedDomain({ settings, fullProject }: DefinedTarget["definition"], project: Project): DomainOptions {
   if (!settings?.host) return {};
   const { host, hostService, port, tls } = settings;
@@ -143,7 +147,7 @@ export function manifestFilter({ bundle, workloads, alsoApplies }: ComposeDeploy
 
 /**
  * Throws if an unfinished `wherry compose import` or a Docker Compose container on this host is using the project's
- * data. The checks through the API cannot detect either case.
+ * data. The regular deploy checks cannot detect either case.
  */
 export async function checkHost(cli: Cli, { target, composed, workloads }: ComposeDeployment): Promise<void> {
   await withHazardHints(checkNoImportInProgress(cli, target));
@@ -154,7 +158,10 @@ export async function checkHost(cli: Cli, { target, composed, workloads }: Compo
   await checkNotWrittenByDocker(cli, target.name, directories);
 }
 
-/** Throws if the project is new and the namespace that is named after it is already used for something else. */
+/**
+ * Throws if a new project would get a namespace that is already used for something else. By default, the namespace is
+ * named after the project.
+ */
 export async function checkOwnNamespace(cli: Cli, target: DefinedTarget): Promise<void> {
   const { name, namespace } = target;
   const { api } = await cli.session();
@@ -230,7 +237,7 @@ export async function composeContext(cli: Cli, recreated: ReadonlySet<string> = 
   return { ...context, report };
 }
 
-/** Applies the deployment. If a service does not start, prints the reason, and `isOk` is false. */
+/** Applies the deployment. If a service does not start, prints the reason and returns a result with `isOk: false`. */
 export async function applyDeployment(
   cli: Cli,
   deployment: ComposeDeployment,

@@ -22,7 +22,7 @@ const file = (path: string) => [
 const directory = (path: string) => [tarHeader({ path, type: "directory", mode: 0o755, size: 0 })];
 const link = (path: string, target: string) => [tarHeader({ path, type: "symlink", mode: 0, size: 0, target })];
 
-/** Unpacks `entries` to `local`, as if they were a download of /a from a container. */
+/** Unpacks `entries` to `destinationPath`, as if they were a download of /a from a container. */
 function copy(local: string, ...entries: Uint8Array[][]): Promise<void> {
   async function* archive() {
     yield* [...entries.flat(), tarEnd];
@@ -66,6 +66,7 @@ test("never writes through a symlink from the same or an earlier copy", async ()
 });
 
 test("copies a hard link only if it points to an earlier archive entry", async () => {
+  // Byte 156 of a tar header is the entry type, and ASCII 49 ("1") means a hard link.
   const hardLink = (path: string, target: string) => link(path, target).map((header) => header.fill(49, 156, 157));
   await copy("out", directory("a"), file("a/b"), hardLink("a/c", "a/b"), link("a/d", "b"), hardLink("a/e", "a/d"));
   expect([await readFile(`${home}/out/a/c`, "utf8"), await readlink(`${home}/out/a/e`)]).toEqual(["ahoy", "b"]);

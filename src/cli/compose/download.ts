@@ -15,8 +15,8 @@ export interface Download {
 }
 
 /**
- * Writes the archive entries to the destination. Existing symbolic links in the copy's paths are replaced and never
- * followed, because a link from this archive or an earlier download can point anywhere.
+ * Writes the archive entries to the destination. Symbolic links below the destination are replaced, never followed,
+ * because a link from this archive or an earlier download can point anywhere.
  */
 export async function unpackDownload(
   files: LocalFiles,

@@ -14,8 +14,8 @@ export interface ComposeOptions {
   /** The name of a flag on the command line that works only with manifests. If set, Compose files are rejected. */
   readonly manifestOnlyFlag?: string | undefined;
   /**
-   * If true, accept Compose settings that Wherry would handle differently from Docker Compose. Used by commands that do
-   * not apply the objects.
+   * If true, Compose settings are accepted even if Wherry would handle them differently from Docker Compose. Commands
+   * that do not apply the objects set this.
    */
   readonly isLenient?: boolean;
   /** Only convert the project, without looking it up in the cluster. */

@@ -25,7 +25,7 @@ export const unconfirmedHazards = <T extends Identified>(hazards: readonly T[], 
 export const allowHint = (hazards: readonly Identified[]) =>
   hazards.length === 0 ? "" : `\nTo go ahead anyway, add: ${hazards.map(({ id }) => `--allow ${id}`).join(" ")}`;
 
-/** Throws the error that applying the previewed changes would cause. */
+/** Throws if the preview has problems, with the same error that the apply would throw. */
 export function checkPreview({ problems, hazards }: Preview, allow: readonly string[] | undefined): void {
   if (problems.length === 0) return;
   const message = `nothing was changed:\n  ${problems.join("\n  ")}`;

@@ -16,7 +16,7 @@ export function ignoreNotFound(error: unknown): void {
   if (!isNotFound(error)) throw error;
 }
 
-/** Prints a note for each unselected service that is affected because it shares a pod with a selected service. */
+/** Warns about unselected services that share a pod with a selected service, because the command affects them too. */
 export async function noteSharedPods(cli: Cli, { selected, selectedWorkloads, nameOf }: Services): Promise<void> {
   for (const { name, object } of selectedWorkloads)
     for (const other of serviceNamesIn(object).filter((candidate) => !selected.has(candidate)))

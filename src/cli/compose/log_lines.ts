@@ -16,6 +16,7 @@ export interface LogOptions {
   readonly tail?: number | undefined;
   readonly sinceMs?: number | undefined;
   readonly untilMs?: number | undefined;
+  /** The replica number whose logs are printed (default: all replicas). */
   readonly index?: number | undefined;
 }
 
@@ -113,7 +114,7 @@ export class LogPrinter {
         await this.#cli.print(`${this.#label(container)} exited with code ${exitCode}`);
       })
       .catch((error: unknown) => {
-        // Any other failure is retried with the next poll.
+        // Only a broken output pipe is fatal. Other failures are retried at the next poll.
         if (error instanceof BrokenPipe) this.#failure = error;
       })
       .finally(() => this.#streams.delete(id));

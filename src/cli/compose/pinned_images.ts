@@ -25,6 +25,7 @@ export async function imagesToKeep(cli: Cli, target: Target, workloads: readonly
     const host = hosts.find(({ name }) => name === node);
     if (host === undefined) return "unknown";
     const image = await inspectImage(host, reference);
+    // Omit the digests if the image was built or loaded locally, because no registry can serve them.
     return image && { id: image.Id, digests: sourcesOf(image, false)?.length === 0 ? [] : image.RepoDigests };
   };
   const imagesOfPods = ({ name, object }: LiveObject) =>

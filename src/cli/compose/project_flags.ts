@@ -25,8 +25,8 @@ const plainOutputOption = <Flags extends string>(flags: Flags, values: readonly 
   });
 
 /**
- * Creates a `wherry compose` subcommand with the shared flags. Set `hasOwnF` or `hasOwnP` if the subcommand uses -f or
- * -p for another option.
+ * Creates a `wherry compose` subcommand with the shared flags. If the subcommand needs -f or -p for another option (as
+ * in `logs -f`), set `overridesShortF` or `overridesShortP`.
  */
 export function composeCommand(
   description: string,

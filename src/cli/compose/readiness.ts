@@ -112,7 +112,8 @@ export async function awaitWorkloads(cli: Cli, target: Target, names: readonly s
       return verdict === "pending";
     });
     if (pending[0] === undefined) return;
-    // If the new pod of a rolling update fails, the old pod stays, so the workload would be pending forever.
+    // Check rolling updates for a crashed new pod. The old pod keeps running in that case, so the workload would
+    // otherwise stay pending until the timeout.
     for (const workload of workloads.filter((one) => pending.includes(one.name) && startsFirst(one))) {
       const exit = await findLastingExit(await deployContext(cli), { ...workload, namespace: target.namespace });
       if (exit !== undefined) throw failureError(exit, workload.name);

@@ -25,8 +25,8 @@ const toRunRequest = ({ name: project, namespace }: Target, request: ServiceRequ
 });
 
 /**
- * Throws if a Docker Compose container on this host writes to the services' bind mounts. The checks through the API
- * cannot detect that.
+ * Throws if a Docker Compose container on this host writes to the services' bind mounts. Such containers are not
+ * visible in the Kubernetes API.
  */
 async function checkNoDockerWriters(cli: Cli, { name }: Target, { action, workloads }: ServiceRequest): Promise<void> {
   if (action === "stop") return;
@@ -37,7 +37,7 @@ async function checkNoDockerWriters(cli: Cli, { name }: Target, { action, worklo
   await checkNotWrittenByDocker(cli, name, directories);
 }
 
-/** Runs the checks of `changeServices` without changing anything. */
+/** Runs the checks of `stopOrStartServices` without changing anything. */
 export async function checkServiceChange(cli: Cli, target: Target, request: ServiceRequest): Promise<void> {
   if (request.workloads.length === 0) return;
   await checkNoDockerWriters(cli, target, request);
@@ -52,8 +52,8 @@ export async function changeServices(cli: Cli, target: Target, request: ServiceR
   const report: DeployContext["report"] = (event) => (event.type === "object" ? undefined : context.report(event));
   const options: RunOptions = {
     isDeploy: request.action === "resume",
-    // Restart services with the images that they last ran. The exception is "resume", the action of `up`, which uses
-    // the newest images.
+    // Restart services with the images that they last ran. The exception is "resume", because `compose up` sends that
+    // action and wants the newest images.
     imagesFor: request.action === "resume" ? undefined : (starting) => imagesToKeep(cli, target, starting),
     async around({ type, target: { name } }, perform, signal) {
       await reportStep(cli, "Service", name, type === "stop" ? "Stopping" : "Starting");
@@ -64,7 +64,7 @@ export async function changeServices(cli: Cli, target: Target, request: ServiceR
     },
   };
   await withHazardHints(changeRunState({ ...context, report, signal }, toRunRequest(target, request), options));
-  // "resume" is the action of `up`, which reports lost volumes itself when it applies the project.
+  // Skip the report for "resume" too, because `compose up` reports lost volumes itself.
   if (request.action === "stop" || request.action === "resume") return;
   const { namespace } = target;
   await reportLostVolumes(

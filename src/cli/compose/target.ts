@@ -92,7 +92,9 @@ export async function findDefinedTarget(cli: Cli, flags: ProjectFlags): Promise<
   return withGeneratedValues(cli, target);
 }
 
-/** Like `locate`, but also reads the files with the domain and the variables that `wherry deploy` has saved. */
+/**
+ * Finds the project in the cluster, then re-reads its files with the domain and variables that `wherry deploy` saved.
+ */
 export async function locateWithSettings(cli: Cli, files: ProjectSources, fallback?: string): Promise<DefinedTarget> {
   const target = await locate(cli, await readForLookup(cli, files), fallback);
   const settings = await readSettings((await cli.session()).api, target);
@@ -146,8 +148,8 @@ export async function findTarget(cli: Cli, flags: ProjectFlags): Promise<Target>
   if (files !== undefined) return locateWithSettings(cli, files);
   const name = flags.projectName ?? cli.env.environment.COMPOSE_PROJECT_NAME;
   if (name === undefined) throw noFileError();
-  // The -p flag accepts only normalised names, so it cannot spell a name such as My.App. Accept a project with such a
-  // name whenever its label matches.
+  // A project may be stored under a name that -p does not accept, such as My.App. Match such a project by its label
+  // alone.
   const matchesName = (exactName: string) => exactName === name || exactName !== normalisedProjectName(exactName);
   const [found] = await findProjectLocations(cli, checkedProjectName(name), cli.flags.namespace, matchesName);
   const exactName = found?.name ?? name;
@@ -181,13 +183,14 @@ async function findProjectLocations(
 /**
  * Determines the name and namespace of the project that the Compose files define. An existing project keeps its name
  * and namespace, because its data is stored under them. kubectl-style commands pass their current namespace as
- * `fallback`, and a new project is placed there.
+ * `fallbackNamespace`, and a new project is placed there.
  */
 export async function locate(cli: Cli, localDefinition: Definition, fallback?: string): Promise<DefinedTarget> {
   rejectEmptyNamespace(cli.flags);
   const chosenNamespace = cli.flags.namespace ?? (fallback === "default" ? undefined : fallback);
-  // Finds the project if `wherry apply` deployed it under `name`, an alternative to its Compose name. Ignores a project
-  // that `up` created under `name`: `up` follows Compose's naming rules, so that is a different project.
+  // `wherry apply` may have deployed this project under a different name than Compose would choose, so look under
+  // `name` too. Ignore a project that `compose up` created under `name`. `up` always uses the Compose name, so that
+  // must be a different project.
   const findApplied = async (name: string | undefined) => {
     if (name === undefined || name === localDefinition.name) return [];
     const namespaceObject = await readNamespace(cli, projectNamespace(name));

@@ -106,7 +106,8 @@ async function isMissing(
   const built = images[service];
   if (built !== undefined) return isOnNoNode(cli, built.image);
   if (hosts.length > 0) return !(await isOnAll(hosts, image));
-  // Without access to the nodes' Docker, assume that they can pull a named image, and that they have a deployed one.
+  // The nodes' Docker is unreachable, so guess. If the service sets `image`, assume that the nodes can pull it.
+  // Otherwise, assume that they have the image if it is already deployed.
   if (project.services[service]?.image) return false;
   return (await readBuildHistory((await cli.session()).api, target)).deployedImage(service) !== image;
 }

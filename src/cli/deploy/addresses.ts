@@ -20,7 +20,7 @@ export async function printAddresses(cli: Cli, bundle: Bundle): Promise<void> {
     if (!isKind(manifest, "Service") || fieldOf(object, "spec", "type") !== "LoadBalancer") continue;
     const service = await readObject(api, serviceKind, namespace, name).catch(undefinedIfHidden);
     const address = service?.status.loadBalancer?.ingress?.[0]?.ip;
-    // A published port need not speak HTTP, so it gets no URL.
+    // Print ADDRESS:PORT instead of a URL, because the port might not serve HTTP.
     for (const { port, protocol = "TCP" } of (address && service?.spec.ports) || [])
       await cli.print(`${address}:${port}${protocol === "TCP" ? "" : `/${protocol.toLowerCase()}`}`);
   }

@@ -15,17 +15,20 @@ export interface Detected extends Selection {
 export interface Hints {
   /** Files or directories, relative to the deployed directory. */
   readonly files?: readonly string[] | undefined;
+  /** True to expect a lone Dockerfile, false to expect a Compose file, and undefined to accept any kind of app. */
   readonly isDockerfileApp?: boolean | undefined;
 }
 
 const projectFilePattern = /^([Dd]ockerfile|(docker-)?compose(\.override)?\.ya?ml)$/;
 
 /**
- * Prefers a Compose file, then a Dockerfile, then manifests. Subdirectories are searched only for manifests, because an
- * app's source tree can be very large. Throws if `isDockerfileApp` is set and the files are of another kind.
+ * Selects the files to deploy. Prefers a Compose file, then a Dockerfile, then manifests. Subdirectories are searched
+ * only for manifests, because an app's source tree can be very large. Throws if the files contradict the
+ * `isDockerfileApp` hint.
  */
 export async function detect(cli: Cli, directory: string, { files = [], isDockerfileApp }: Hints): Promise<Detected> {
   const paths = files.length > 0 ? files : [""];
+  // A Dockerfile app is deployed as a Compose project with one service, so both kinds have the type "compose".
   const type = isDockerfileApp === undefined ? undefined : "compose";
   const select = (tree: FileTree) => ({ ...selectInput({ files: tree, paths: files, type, isDockerfileApp }), tree });
   const projectFiles = await readCandidates(cli, directory, paths, false);

@@ -1,4 +1,4 @@
-/** Reads a Compose project or a Dockerfile app for `wherry deploy`, and finds the app that it updates. */
+/** Reads a local Compose project or Dockerfile for `wherry deploy`, and finds the matching app in the cluster. */
 import type { BuiltImages } from "../../additions/compose/context.ts";
 import { dockerfileProject } from "../../additions/compose/dockerfile_app.ts";
 import { composeFileNames } from "../../additions/compose/file_names.ts";
@@ -29,7 +29,10 @@ import { printableLines } from "../sources/source_details.ts";
 import { type Detected, detect } from "./detect.ts";
 import { checkFlagsApply, type DeployRequest, mergeSettings, reusedSettings } from "./settings.ts";
 
-/** The files are read twice: for the app's name, and then with the settings that are saved under that name. */
+/**
+ * Returns the app's name, namespace and definition. The files are read twice. The first read finds the app's name. The
+ * second read applies the settings that earlier deploys saved under that name.
+ */
 export async function findProject(cli: Cli, request: DeployRequest, firstDetected: Detected): Promise<DefinedTarget> {
   const { api } = await cli.session();
   const located = await locate(cli, await readWithoutSettings(cli, request, firstDetected));
@@ -64,7 +67,11 @@ async function readWithoutSettings(cli: Cli, request: DeployRequest, detected: D
   return dockerfileDefinition(cli, name, directory, detected, settings);
 }
 
-/** Many directories are called "app", so a name alone must not decide which app is replaced. */
+/**
+ * Throws if this directory was already deployed as another app, or if an app with this name was deployed from
+ * elsewhere. The default name is not enough to identify an app, because many directories have the same name, such as
+ * "app".
+ */
 async function checkNameIsUnambiguous(cli: Cli, target: Target, directory: string, saved: SavedSettings | undefined) {
   const { name, namespace } = target;
   const { api } = await cli.session();
@@ -73,7 +80,7 @@ async function checkNameIsUnambiguous(cli: Cli, target: Target, directory: strin
     throw new Error(
       `nothing was changed, because this directory was deployed as ${earlier.name} in the namespace ${earlier.namespace}. To update that app, add --name ${earlier.name} -n ${earlier.namespace}. To deploy it as ${name} too, add --name ${name}`,
     );
-  // The planner rejects a change to the app of a Git source, with better advice.
+  // Do not throw if a Git source manages the app. That case is rejected later, with a more helpful error.
   const record = await readRecord(api, { type: "compose", name, namespace });
   if (record?.owner.type === "source" || !(await projectExists(cli, target))) return;
   const origin = saved?.directories.length
@@ -90,7 +97,8 @@ async function composeSources(
   { paths }: Detected,
   settings: SavedSettings,
 ): Promise<ProjectSources> {
-  // Leave the default files to Compose's own search, which also honours COMPOSE_FILE.
+  // If the project uses a default file name, let Compose search for the files, because that search also honours
+  // COMPOSE_FILE.
   const isDefault = settings.files === undefined && composeFileNames.includes(paths[0] ?? "");
   const found = await findSources(
     { ...cli, env: { ...cli.env, workingDirectory: directory } },

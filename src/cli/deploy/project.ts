@@ -29,7 +29,8 @@ export async function deployProject(
   request: DeployRequest,
 ): Promise<AppliedApp | undefined> {
   const options = { allow: request.allow, prunes: request.prunes };
-  // A dry run compares with the current images. A deploy ignores them, because their ports may be outdated.
+  // Plan once before building. A dry run passes undefined, to plan with the currently deployed images. A real deploy
+  // passes no images, because the new builds may expose different ports.
   const unbuilt = await planWith(cli, target, request.isDryRun ? undefined : {});
   await checkHost(cli, unbuilt);
   const preview = await checkDeployment(cli, unbuilt, options);
@@ -58,7 +59,10 @@ export async function deployProject(
   return { name: target.name, bundle: deployment.bundle, result, variables: target.definition.settings?.variables };
 }
 
-/** Pulls images as `compose up` does, and returns the workloads whose tag refers to another image than they run. */
+/**
+ * Pulls images as `compose up` does, and returns the outdated workloads. A workload is outdated if its image tag no
+ * longer points to the image that it is running.
+ */
 async function pullAndFindOutdated(cli: Cli, deployment: ComposeDeployment): Promise<string[]> {
   const { target, services, images } = deployment;
   const pulledServices = services.filter((service) => images[service] === undefined);
@@ -73,10 +77,15 @@ async function pullAndFindOutdated(cli: Cli, deployment: ComposeDeployment): Pro
 async function planWith(cli: Cli, target: DefinedTarget, images: BuiltImages | undefined): Promise<ComposeDeployment> {
   const project = await target.definition.enabled();
   const plan = await planDeployment(cli, target, project, Object.keys(project.services), { images });
+  // `overlapsVersions` starts the new pod of a stateless service before the old pod stops.
   return { ...plan, bundle: { ...plan.bundle, overlapsVersions: true } };
 }
 
-/** The saved settings can be incomplete. For example, they lack the variables of a removed Git source. */
+/**
+ * Throws if the deploy would remove the app's domain or variables without being asked to. This can happen because the
+ * saved settings may be incomplete. For example, they lack any variables that were set by a Git source that has since
+ * been removed.
+ */
 async function checkNothingIsDropped(cli: Cli, target: DefinedTarget, request: DeployRequest, { changes }: Preview) {
   const { name, namespace, definition } = target;
   const { host, variables = {}, isDockerfileApp } = definition.settings ?? {};
@@ -89,6 +98,7 @@ async function checkNothingIsDropped(cli: Cli, target: DefinedTarget, request: D
     const domain = services.flatMap(({ routes }) => routes)[0]?.split("/")[0] ?? "DOMAIN";
     throw rejection(`its domain. Keep it with --host ${domain}, or remove it with --no-host`);
   }
+  // A Dockerfile app has a single service, named "web".
   const deployedVariables = services.find((service) => isDockerfileApp && service.name === "web")?.variables ?? [];
   const lost = deployedVariables.filter((variable) => !(variable in variables || variable in request.variables));
   if (lost.length > 0)
@@ -97,7 +107,10 @@ async function checkNothingIsDropped(cli: Cli, target: DefinedTarget, request: D
     );
 }
 
-/** In a Compose project, a variable reaches a container only if the files refer to it. */
+/**
+ * Prints a note about variables that the user passed but the Compose files never mention. Such variables do not reach
+ * any container.
+ */
 async function noteUnusedVariables(cli: Cli, { target, composed }: ComposeDeployment, request: DeployRequest) {
   const { texts, settings } = target.definition;
   const isUsed = (name: string) =>

@@ -30,7 +30,7 @@ export async function awaitAndReport(
     if (bundle.project === undefined || isWorkload(object))
       await cli.warn(`warning: ${object.kind} ${object.name} is no longer in the files. It is kept, because ${reason}`);
   if (result.isOk) await cli.warn("Waiting for the pods to become ready");
-  // Progress can quote the messages of containers.
+  // Strip control characters from progress lines, because they can include text from containers.
   const context = await composeContext({ ...cli, warn: (line) => cli.warn(printableLines(line)) });
   const conclusion = await concludeRelease(context, bundle, result, { ...options, via: "cli", variables });
   const subject = result.release === undefined ? name : `release ${result.release} of ${name}`;

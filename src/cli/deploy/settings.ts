@@ -1,4 +1,4 @@
-/** Combines the flags of `wherry deploy` with those that earlier deploys have saved. Pure. */
+/** Merges the flags of `wherry deploy` with the settings saved by earlier deploys. Does no I/O. */
 import type { SavedSettings } from "../../additions/deploy/saved_settings.ts";
 import { UsageError } from "../errors.ts";
 
@@ -8,7 +8,7 @@ export interface DeployRequest {
   readonly name?: string | undefined;
   /** Relative to `directory`. */
   readonly files?: string[] | undefined;
-  /** False removes the setting, and undefined keeps it. */
+  /** For `host` and `port`, false removes the saved value, and undefined keeps it. */
   readonly host?: string | false | undefined;
   readonly port?: number | false | undefined;
   readonly tls?: SavedSettings["tls"];
@@ -16,18 +16,22 @@ export interface DeployRequest {
   readonly variables: Readonly<Record<string, string | null>>;
   readonly hasEnvFile: boolean;
   readonly profiles?: string[] | undefined;
+  /** The IDs of the risky changes that the user accepted with --allow. */
   readonly allow?: readonly string[] | undefined;
+  /** True to delete objects that are no longer in the files (--remove-orphans). */
   readonly prunes?: boolean | undefined;
   readonly timeoutMs?: number | undefined;
   readonly isDryRun?: boolean | undefined;
 }
 
+/** The settings remember at most this many directories from which the app was deployed. */
 const maxDirectories = 20;
 
 export function mergeSettings(saved: SavedSettings | undefined, request: DeployRequest): SavedSettings {
   const variables = Object.entries({ ...saved?.variables, ...request.variables });
   return {
     host: (request.host ?? saved?.host) || undefined,
+    // The service that the domain routes to. It is forgotten when the domain changes.
     hostService: (request.host ?? saved?.host) === saved?.host ? saved?.hostService : undefined,
     port: (request.port ?? saved?.port) || undefined,
     tls: request.tls ?? saved?.tls,
@@ -35,7 +39,8 @@ export function mergeSettings(saved: SavedSettings | undefined, request: DeployR
     ignoresDotEnv: request.hasEnvFile || saved?.ignoresDotEnv,
     files: request.files ?? saved?.files,
     profiles: request.profiles ?? saved?.profiles,
-    // Only --file changes the kind of app, so that a missing Compose file does not replace a project with one service.
+    // Keep the saved kind of app unless --file is given. Otherwise, if the Compose file went missing, the Dockerfile
+    // would be deployed instead, and its single service would replace the whole project.
     isDockerfileApp: request.files === undefined ? saved?.isDockerfileApp : undefined,
     directories: [...new Set([...(saved?.directories ?? []), request.directory])].slice(-maxDirectories),
   };

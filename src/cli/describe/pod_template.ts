@@ -33,6 +33,10 @@ function containersLines(containers: readonly ReadonlyContainer[], indent: strin
   ]);
 }
 
+/**
+ * Formats a container's image and ports. `ids` is the container ID followed by the image ID, or empty if the container
+ * has no status.
+ */
 export function imageLines(
   { image, ports = [] }: ReadonlyContainer,
   indent: string,

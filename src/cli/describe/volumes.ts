@@ -48,6 +48,7 @@ export async function describeClaim({ api, namespace, name, nowMs }: DescribeTar
   const referencedVolume = spec.volumeName
     ? await readIfAllowed(readObject(api, persistentVolumeKind, undefined, spec.volumeName))
     : undefined;
+  // Ignore the referenced volume unless it really belongs to this claim.
   const volume = referencedVolume && volumeOfClaim(claim, [referencedVolume]);
   return [
     `Name:\t${metadata.name}`,

@@ -1,5 +1,6 @@
 /**
- * Computes the `wherry doctor` findings on an agent (a worker node), which cannot read the rest of the cluster's state.
+ * Computes the `wherry doctor` findings on an agent (a worker node). They cover only the agent itself, because an agent
+ * cannot read the rest of the cluster's state.
  */
 import type { Finding } from "../../additions/diagnosis/finding.ts";
 import type { LocalAgent } from "../status/agents.ts";

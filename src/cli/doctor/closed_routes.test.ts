@@ -46,6 +46,7 @@ function fakeCluster(conditions = [{ type: "IngressReady", status: "True" }]): R
   };
 }
 
+/** Returns the findings about "closed" routes, which the ingress proxy refuses to serve. */
 async function routeClosedFindings(respond: Responder): Promise<Finding[]> {
   const findings: Finding[] = JSON.parse((await wherry(["doctor", "-o", "json"], { respond })).out);
   return findings.filter(({ id }) => id === "RouteClosed");
@@ -59,6 +60,7 @@ test("doctor lists the Ingresses whose access control cannot be enforced, with t
 });
 
 test("doctor does not report such Ingresses if the ingress proxy is disabled", async () => {
+  // A node without the IngressReady condition does not run the ingress proxy.
   expect(await routeClosedFindings(fakeCluster([]))).toEqual([]);
 });
 

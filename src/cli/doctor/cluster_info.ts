@@ -39,7 +39,8 @@ export async function readClusterInfo(cli: Cli): Promise<ClusterSnapshot> {
   await api.json({ method: "GET", path: "/version" });
   const servers = await readMembers(api).catch(() => undefined);
   const nowMs = cli.env.clock.now();
-  // Without quorum, a server cannot confirm that its data is current, so list requests would time out.
+  // Skip the list requests if the cluster has no quorum. They would time out, because the server cannot confirm that
+  // its data is current.
   if (servers?.hasQuorum === false)
     return { ...emptySnapshot, nowMs, servers, volumes: await readLastKnownVolumes(cli) };
   const emptyList = () => [];
@@ -52,6 +53,7 @@ export async function readClusterInfo(cli: Cli): Promise<ClusterSnapshot> {
     readList(api, eventKind, undefined, { fieldSelector: mountFailureSelector }).catch(emptyList),
     readList(api, serviceKind, undefined).catch(emptyList),
     findBackupState(api).then(
+      // "none" means that no backups are set up. Undefined means that the backup state could not be read.
       (state) => (state === undefined ? "none" : { problem: backupProblem(state, nowMs), state }),
       () => undefined,
     ),
@@ -90,7 +92,7 @@ async function readTlsSecretCertificates(cli: Cli): Promise<CertificateView[]> {
   return (await Promise.all(secrets.map(read))).flat();
 }
 
-/** The node's certificates, which it renews automatically while it runs. */
+/** Reads the certificates of the node on this host. A running node renews them automatically. */
 export async function nodeCertificates({ env }: Cli, dataDir: string): Promise<CertificateView[]> {
   const read = async ([file, name]: readonly [string, string]): Promise<CertificateView[]> => {
     try {

@@ -57,7 +57,7 @@ export function groupPage(path: string, entry: Entry): HelpPage {
   };
 }
 
-/** Builds the help page of a command. Changes the output configuration of `command`, so do not run it afterwards. */
+/** Builds the help page of a command. Do not run `command` afterwards, because this function redirects its output. */
 export function commandPage(path: string, entry: Entry, command: CommandUnknownOpts): HelpPage {
   const flags = command.options.filter((option) => !option.hidden && !globalOptions.includes(option));
   const describedArguments = command.registeredArguments.filter(({ description }) => description !== "");

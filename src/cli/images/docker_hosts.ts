@@ -27,9 +27,9 @@ export interface DockerHost {
 const Endpoint = z.object({ dockerHost: z.string(), nodeName: z.string().optional() });
 
 /**
- * Returns a node's Docker daemon, reached over SSH. Falls back to root's default daemon if the node cannot report its
- * Docker endpoint, which happens if it runs an earlier release or `wherry` is not on the PATH. In the remote commands,
- * `$S` expands to sudo unless the SSH user is root.
+ * Returns a node's Docker daemon, reached over SSH. The node is asked for its Docker endpoint. If it runs an older
+ * Wherry release or `wherry` is not on its PATH, the root user's default daemon is used instead. In the remote
+ * commands, `$S` expands to sudo unless the SSH user is root.
  */
 async function remoteDockerHost(cli: Cli, target: string, node?: string): Promise<DockerHost> {
   const name = node ?? target;
@@ -51,9 +51,10 @@ async function remoteDockerHost(cli: Cli, target: string, node?: string): Promis
 }
 
 /**
- * Returns the Docker daemons of the `sshTargets` servers. If no server is named, returns the daemon of the node on this
- * host. If this host is not a node, returns the daemons of all ready nodes, reached over SSH with the login that
- * `wherry connect` saved.
+ * Returns the Docker daemons to work on:
+ * - If `sshTargets` is not empty, the daemons on those hosts.
+ * - Otherwise, if this host is a node, its own daemon.
+ * - Otherwise, the daemons of all ready nodes, reached over SSH with the login that `wherry connect` saved.
  */
 export async function nodeDockerHosts(cli: Cli, sshTargets: readonly string[] = []): Promise<DockerHost[]> {
   // Connect to one host at a time, because SSH may prompt for input.

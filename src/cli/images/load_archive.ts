@@ -40,9 +40,8 @@ export interface Destination extends Daemon {
 }
 
 /**
- * Returns the nodes to load the archive into, without changing any node. A node whose architecture does not match the
- * images is skipped with a warning. Throws instead if that node was named with `--to`, or if no node would end up with
- * the images.
+ * Returns the nodes to load the archive into, without changing any node. A node with the wrong CPU architecture is
+ * skipped with a warning. Throws if the user named such a node with `--to`, or if no node would end up with the images.
  */
 export async function destinationsOf(
   cli: Cli,

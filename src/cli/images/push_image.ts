@@ -23,7 +23,8 @@ export async function pushImage(cli: Cli, name: string, hosts: readonly DockerHo
   const localImage = await inspectImage(localDocker, name);
   if (localImage === undefined)
     throw new Error(`image ${name} not found in the local Docker: list the available images with docker image ls`);
-  // For a name without a tag, docker save would write every tag of the repository.
+  // Resolve the name to a full tag or an image ID. Given a name without a tag, `docker save` would export every tag of
+  // the repository.
   const image =
     localImage.RepoTags.find((tag) => sameImage(tag, name)) ??
     (localImage.Id.includes(name) ? localImage.Id : undefined);
@@ -38,7 +39,8 @@ export async function pushImage(cli: Cli, name: string, hosts: readonly DockerHo
   for (const host of hosts) {
     const daemon = await describeDaemon(host);
     imagesBeforePush.set(host, await inspectImage(host, image));
-    // Compare the image IDs too, because cloned hosts can have the same daemon ID.
+    // Check whether the node uses the local daemon itself. Cloned hosts can have the same daemon ID, so compare the
+    // image IDs too.
     const isSource = daemon.id === source.id && imagesBeforePush.get(host)?.Id === localImage.Id;
     if (isSource && canRun(daemon.architecture, platform))
       await cli.print(`${image} is on ${host.name}: nothing to send`);
@@ -84,9 +86,9 @@ interface Transfer {
 }
 
 /**
- * Sends an image to a node, without the layers that the node already has. The containerd image store may have such a
- * layer in a different compression. The loaded image then runs, but cannot be saved and copied to another node. In that
- * case, the image is sent again with all layers.
+ * Sends an image to a node, omitting the layers that the node already has. With the containerd image store, the node's
+ * copy of an omitted layer may be compressed differently. The loaded image then runs, but `docker save` cannot export
+ * it for another node. In that case, the image is sent again with all layers.
  */
 async function send(cli: Cli, destination: Destination, { image, contents, save }: Transfer): Promise<void> {
   const { host, architecture, usesContainerdStore } = destination;
@@ -109,7 +111,8 @@ async function send(cli: Cli, destination: Destination, { image, contents, save 
   };
   let commonLayerCount = countCommonLayers(diffIds, await presentLayers(host));
   if (!usesContainerdStore || commonLayerCount === 0) await load(commonLayerCount);
-  // Archives from Docker 24 and older do not name layers by digest, so the containerd store cannot match them.
+  // Send all layers if the partial load fails verification, or if the archive is from Docker 24 or older. Those
+  // archives do not name layers by digest (under blobs/), so the containerd store cannot match them to its own layers.
   else if (
     !layers.every((layer) => layer.startsWith("blobs/")) ||
     !(await loadAndVerify(commonLayerCount).catch(() => false))

@@ -15,7 +15,8 @@ export type NodeImage = z.infer<typeof NodeImage>;
 
 export interface ImagesInUse {
   /**
-   * The IDs of images that are used by a container (running or exited), or that a workload refers to by digest or ID.
+   * The IDs of the images that running or exited containers use. Also includes images that a workload refers to by
+   * digest or ID.
    */
   readonly ids: ReadonlySet<string>;
   /** The image names in the cluster's pods and workloads, including workloads that are scaled to zero. */

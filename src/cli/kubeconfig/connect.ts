@@ -7,7 +7,8 @@ import { absolutePath } from "../path.ts";
 import { type Kubeconfig, parseKubeconfig } from "./parse.ts";
 
 /**
- * The context extension that stores the SSH login for the cluster's servers. Other clients preserve unknown extensions.
+ * The name of the kubeconfig context extension that stores the SSH login for the cluster's servers. Clients such as
+ * kubectl preserve it when they rewrite the file.
  */
 const sshExtension = "wherry.io/ssh";
 
@@ -28,8 +29,11 @@ export async function readUserKubeconfig({ env, flags }: Cli): Promise<UserKubec
 }
 
 export interface MergeOptions {
+  /** The name of the new context, cluster and user entries. */
   readonly name: string;
+  /** The SSH login, such as USER@HOST. */
   readonly target: string;
+  /** The path of the user's kubeconfig. */
   readonly path: string;
   /** The host for the server URL. Defaults to the address at which the server accepted the SSH connection. */
   readonly host?: string | undefined;
@@ -40,8 +44,8 @@ export interface MergeOptions {
 }
 
 /**
- * Adds a context to the kubeconfig. `output` is a line with the SSH connection's addresses, followed by the server's
- * kubeconfig, which points to 127.0.0.1. Throws UsageError if the name belongs to another cluster.
+ * Adds a context to the kubeconfig. The first line of `sshOutput` has the addresses of the SSH connection. The rest is
+ * the server's kubeconfig, which points to 127.0.0.1. Throws UsageError if `name` already belongs to another cluster.
  */
 export function mergeRemoteKubeconfig(
   existing: Kubeconfig,

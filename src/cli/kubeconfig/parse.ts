@@ -136,10 +136,11 @@ export async function clusterAccess({ path, content, overrides, readText }: Kube
   const privateKeyPem = await readPem("client-key", user?.["client-key-data"], user?.["client-key"], privateKeyPattern);
   const token = user?.token ?? (user?.tokenFile === undefined ? undefined : (await readText(user.tokenFile)).trim());
   const server = (overrides.server ?? cluster.server).replace(/\/+$/, "");
-  // As in kubectl, the token is not sent over plain HTTP, where it could be intercepted. A local endpoint such as
-  // `wherry proxy` adds its own credentials.
+  // As in kubectl, the token is not sent over plain HTTP, where it could be intercepted. A local HTTP endpoint such as
+  // `wherry proxy` still works, because it adds its own credentials.
   const isPlainHttp = /^http:/i.test(server);
-  // As in kubectl, --server disables the file's tls-server-name, which applies to a different server.
+  // As in kubectl, ignore the file's tls-server-name if --server is given, because that name was meant for the server
+  // in the file.
   const serverName = overrides.tlsServerName || (overrides.server === undefined ? cluster["tls-server-name"] : "");
   return {
     server,

@@ -62,6 +62,7 @@ export function applyTaintChanges(
     (taint) => !replaced.includes(taint) && !remove.some((removal) => matches(taint, removal)),
   );
   const addsTaints = set.length > replaced.length;
+  // The verb is "modified" if taints are both added and removed, or if existing taints are only overwritten.
   const operation = addsTaints === remove.length > 0 ? "modified" : addsTaints ? "tainted" : "untainted";
   return { taints: [...set, ...kept], operation };
 }

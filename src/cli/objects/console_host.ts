@@ -54,8 +54,8 @@ export async function publishConsole(
     const body = { metadata, spec: { ...spec, ingressClassName: ownClassName } };
     await api.json({ ...request, method: "POST", path: resourcePath(ingressKind, namespace), body });
   } else {
-    // Patch the Ingress to keep the user's annotations, such as an allowlist. The retry annotation makes a repeated
-    // command retry a failed ACME order.
+    // Patch the Ingress instead of replacing it, to keep the user's annotations, such as an allowlist. If the
+    // certificate is still missing or invalid, set the retry annotation so that the ACME order is tried again.
     const retry = tls === "auto" && secretProblem !== undefined ? { [tlsRetryAnnotation]: `${nowMs}` } : {};
     const annotations = { [tlsAnnotation]: null, ...metadata.annotations, ...retry };
     await api.json({
@@ -106,8 +106,8 @@ async function checkHostIsFree(api: ApiConnection, host: string): Promise<void> 
 }
 
 /**
- * Describes what is wrong with the TLS Secret, as text to follow "Secret NAME". Returns undefined if the Secret has the
- * requested certificate.
+ * Describes what is wrong with the TLS Secret, such as "has an expired certificate". Returns undefined if the Secret
+ * has the requested certificate.
  */
 async function certificateProblem(api: ApiConnection, host: string, tls: HostTls, nowMs: number) {
   const secretName = typeof tls === "object" ? tls.secretName : managedSecret;

@@ -18,7 +18,7 @@ export function podSpecPatch({ kind }: AnyObject, spec: object): { readonly spec
   return { spec: kind === "CronJob" ? { jobTemplate: { spec: { template: { spec } } } } : { template: { spec } } };
 }
 
-/** The containers of a pod or pod template whose names match; "*" is a wildcard. */
+/** Returns the containers of a pod or pod template that match `namePattern`, in which "*" is a wildcard. */
 export function selectContainers(
   object: AnyObject,
   kind: AnyKind,
@@ -34,7 +34,10 @@ export function selectContainers(
   return spec.containers.filter(({ name }) => nameRegex.test(name));
 }
 
-/** Builds a patch that replaces containers by name. If they are unchanged, nothing is sent or printed. */
+/**
+ * Builds a patch that replaces containers by name. `operation` is the verb to print. If the containers are unchanged,
+ * both the patch and the verb are undefined.
+ */
 export function containersPatch(
   object: AnyObject,
   kind: AnyKind,

@@ -90,7 +90,10 @@ function referenceOf({ $ref, allOf = [] }: Schema): string | undefined {
   return ref?.slice(ref.lastIndexOf("/") + 1);
 }
 
-/** The output after the KIND and VERSION lines. `field` is the last segment of the field path, if there is one. */
+/**
+ * Formats the part of the output that follows the KIND and VERSION lines. `field` is the last segment of the field
+ * path, if a path was given.
+ */
 export function explainText(schemas: Schemas, schema: Schema, field: string | undefined, recursive: boolean): string {
   const elementSchema = schemas.elementSchema(schema);
   const descriptions = [

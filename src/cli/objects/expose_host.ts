@@ -113,6 +113,7 @@ export async function exposeHost(cli: Cli, service: AnyObject, host: string, fla
   const name = service.metadata?.name ?? "";
   // Safe cast: the server has validated the Service's ports.
   const ports = (service.spec as { readonly ports?: readonly NamedPort[] } | undefined)?.ports ?? [];
+  // A Service generated for a Compose service forwards all ports, so it may not list the HTTP port yet.
   const portNumber = hasAllPorts(service)
     ? await addComposePort(cli, service, ports, flags)
     : httpPort(`Service ${name}`, ports, flags.port);
@@ -132,6 +133,7 @@ export async function exposeHost(cli: Cli, service: AnyObject, host: string, fla
   );
   if ((flags.dryRun ?? "none") !== "none") return;
   await requireServed(cli, name);
+  // `isNewEvent` is undefined if the Ingress was not changed. No certificate event is expected in that case.
   if (flags.tls === undefined || isNewEvent === undefined) return;
   const eventText = await firstCertificateEvent(cli, ingress, isNewEvent);
   await cli.warn(eventText ?? `The certificate has not been issued yet: see wherry describe ingress ${name}`);
@@ -194,8 +196,8 @@ async function addTls(cli: Cli, name: string, host: string, { tls, port, output,
 }
 
 /**
- * Returns the reason why TLS cannot be added, as text to follow "the Ingress already exists, and". Returns undefined if
- * it can be added.
+ * Returns the reason why TLS cannot be added to the Ingress, such as "has its own certificate". Returns undefined if
+ * TLS can be added.
  */
 function whyTlsCannotBeAdded(
   ingress: Observed<Ingress>,

@@ -18,9 +18,9 @@ export const manifestSelectorOption = new Option(
 });
 
 /**
- * Throws if an object has `items`, but its kind does not end in "List". kubectl would apply those items. Wherry would
- * not, so --prune would delete them. A custom resource may have its own field named `items`, so it is rejected only if
- * that field contains Kubernetes objects.
+ * Throws if an object has `items` although its kind does not end in "List". Unlike kubectl, Wherry does not apply such
+ * items, so --prune would delete them from the cluster. A custom resource may have its own field named `items`, so it
+ * is rejected only if that field contains Kubernetes objects.
  */
 export function checkNotList({ source, kind, name, object: { items } }: Manifest): void {
   const isObject = (item: unknown) => isRecord(item) && item.kind !== undefined && item.metadata !== undefined;

@@ -45,7 +45,8 @@ export async function readManifests(
   for (const source of await splitSources(cli, sources))
     for await (const [path, text] of readSource(cli, source, recursive))
       try {
-        // Accept a Compose file only if it was named explicitly: a manifest directory may contain an unrelated one.
+        // Accept a Compose file only if it was named explicitly, because a directory of manifests may contain an
+        // unrelated Compose file.
         const isExplicit = path === source || path === "STDIN";
         if (isExplicit && looksLikeComposeFile(text)) {
           composeFiles.push({ path, text });
@@ -123,7 +124,7 @@ export const errorWhen = (action: string) => (error: unknown, source: string) =>
   formatError(error, `error when ${action} "${source}"`);
 
 /**
- * Calls `work` for each object in the files. If an object fails, prints the error as formatted by `textOf` and
+ * Calls `work` for each object in the files. If an object fails, prints the error as formatted by `formatFailure` and
  * continues. Throws ExitError at the end if anything failed.
  */
 export async function forEachManifest(
@@ -153,8 +154,8 @@ function isCompose({ apiVersion, kind, services, include }: AnyObject): boolean 
 }
 
 /**
- * Whether discovery is needed: the kind is not built in, and custom resources have not been discovered yet (the
- * registry is still at generation 1).
+ * Whether API discovery must run because the object's kind is unknown. `generation === 1` means that discovery has not
+ * run yet.
  */
 function needsDiscovery({ kinds }: Cli, { apiVersion = "", kind = "" }: AnyObject): boolean {
   return kinds.generation === 1 && apiVersion !== "" && kind !== "" && kinds.byKind(apiVersion, kind) === undefined;
@@ -171,7 +172,7 @@ async function splitSources({ env }: Cli, sources: readonly string[]): Promise<s
       // Ignore errors, because a long comma-separated list may exceed the maximum length of a path.
       () => env.disk.exists(absolutePath(env.workingDirectory, source)).catch(() => false),
     );
-  // An empty name would read the working directory.
+  // Reject an empty name, because it would resolve to the working directory.
   if (sources.includes(""))
     throw new UsageError("-f requires a file, directory or URL. For the working directory, use -f .");
   const expandedSources: string[] = [];

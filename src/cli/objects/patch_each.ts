@@ -23,7 +23,10 @@ export interface Change {
     | "application/json-patch+json";
   /** If undefined, no request is sent, but `operation` is still printed. */
   readonly patch: unknown;
-  /** The verb printed after the object's name, or a function of the patched object. Undefined prints nothing. */
+  /**
+   * The verb to print after the object's name, such as "labeled", or a function that derives the verb from the patched
+   * object. If undefined, nothing is printed.
+   */
   readonly operation: string | undefined | ((changed: AnyObject) => string);
   /** Lines to print before the result. */
   readonly notes?: readonly string[];

@@ -14,7 +14,7 @@ import { parsePodOwner } from "./resource_args.ts";
 
 export { podSpecOf };
 
-/** The labels that select an object's pods; undefined for a kind that has none. */
+/** Returns the labels that select an object's pods, or undefined if its kind has no pods. */
 export function selectorOf(object: AnyObject): Readonly<Record<string, string>> | undefined {
   if (object.kind === "Pod") return object.metadata?.labels ?? {};
   // Safe cast: a Service's selector is a map, and a workload's selector is a LabelSelector.

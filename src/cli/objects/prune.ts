@@ -63,9 +63,9 @@ export async function kindsToPrune(cli: Cli, allowlist: readonly string[] = defa
 }
 
 /**
- * Yields the objects to prune: objects that an earlier apply wrote, that match `selector` and that are not in
- * `applied`. Searches the -n namespace and the namespaces of `applied`, and then the cluster-scoped kinds. Protected
- * objects are skipped with a warning.
+ * Yields the objects to prune. An object is pruned if an earlier apply wrote it, it matches `selector`, and it is not
+ * in `applied`. The search covers the -n namespace, the namespaces of `applied`, and then the cluster-scoped kinds.
+ * Objects that Wherry's own deploy features manage, and namespaces that are still in use, are skipped with a warning.
  */
 export async function* objectsToPrune(
   cli: Cli,

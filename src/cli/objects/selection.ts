@@ -21,11 +21,14 @@ export interface SelectionFlags {
   readonly selector?: string | undefined;
   readonly fieldSelector?: string | undefined;
   readonly compose?: ComposeOptions | undefined;
-  /** If true, an empty selector with a type selects all objects. By default, it counts as no selector. */
+  /**
+   * If true, an empty selector (-l "") selects all objects of the type. By default, an empty selector is treated as
+   * missing.
+   */
   readonly allowsEmptySelector?: true | undefined;
 }
 
-/** The objects that a mutating command acts on: by name, from files, or explicitly with --all or a label selector. */
+/** Returns the objects that a mutating command acts on. They are selected by name, by -f, by --all or by a selector. */
 export async function selectObjects(
   cli: Cli,
   args: readonly string[],
@@ -35,7 +38,7 @@ export async function selectObjects(
   // Parse the arguments before connecting, so that a typo is reported even if there is no kubeconfig.
   const targets = flags.filename === undefined ? parseTargets(cli.kinds, args, verb) : [];
   const { api, namespace } = await cli.session();
-  // An unset shell variable, as in -l "$LABELS", must not select every object.
+  // Treat an empty selector as missing, so that -l "$LABELS" with an unset variable does not select every object.
   const [labelSelector, fieldSelector] = [flags.selector, flags.fieldSelector].map((text) => text?.trim() || undefined);
   if (flags.filename !== undefined) {
     if (args.length > 0) throw new UsageError(`wherry ${verb} takes objects from -f or by name, not both`);

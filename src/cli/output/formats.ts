@@ -14,7 +14,9 @@ import { alignTabs, kubectlTableTabStops } from "./tab_writer.ts";
 export type OutputFormat =
   | { readonly type: "table"; readonly wide: boolean }
   | { readonly type: "name" }
-  /** `text` renders a single object or a List. In a watch, `laterText` (if set) renders every object but the first. */
+  /**
+   * `text` renders a single object or a List. In a watch, `subsequentText` (if set) renders every object but the first.
+   */
   | { readonly type: "text"; readonly text: RenderObject; readonly laterText?: RenderObject };
 
 type RenderObject = (object: AnyObject) => Promise<string> | string;

@@ -13,8 +13,8 @@ import { formatGoValue } from "./go_value.ts";
 type Operand =
   | { readonly type: "value"; readonly value: unknown }
   /**
-   * `variable` is undefined for a path such as .a.b, which starts at the current value, and "" for a path such as $.a,
-   * which starts at the root object.
+   * `variable` is where the path starts. It is undefined for the current value (.a.b), "" for the root object ($.a),
+   * and otherwise a variable's name ($item.a).
    */
   | { readonly type: "path"; readonly variable: string | undefined; readonly path: readonly string[] }
   | { readonly type: "function"; readonly name: string }

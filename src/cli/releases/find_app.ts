@@ -1,4 +1,4 @@
-/** Finds the deployment that a user names in `releases` and `rollback`. */
+/** Finds the app that is named in `wherry releases` or `wherry rollback`. */
 import { projectNamespace } from "../../additions/compose/namespace.ts";
 import type { DeploymentRecord } from "../../additions/deploy/record/record.ts";
 import { listRecords } from "../../additions/deploy/record/store.ts";
@@ -8,11 +8,12 @@ import { printable } from "../output/table.ts";
 export const appArgument = "Name of a Compose project, a Git source, or manifests deployed in the console";
 
 /**
- * Finds the app's deployment record. Without -n, all namespaces are searched. A name that matches more than once is
- * rejected.
+ * Finds the app's deployment record, the stored description of what was deployed. Without -n, all namespaces are
+ * searched. Throws if several apps match.
  */
 export async function findApp(cli: Cli, app: string): Promise<DeploymentRecord> {
   const { api, namespace } = await cli.session();
+  // These namespaces are searched if the user may not list records in all namespaces.
   const likelyNamespaces = /^[a-z0-9][a-z0-9_-]*$/.test(app) ? [namespace, projectNamespace(app)] : [namespace];
   const records = await listRecords(
     api,

@@ -1,6 +1,6 @@
 /**
- * Formats the output of `wherry releases`. Control characters are removed from every field, because any editor of the
- * namespace can modify a release.
+ * Formats the output of `wherry releases`, an app's deploy history. Control characters are removed from every field,
+ * because any user with write access to the namespace can modify a stored release.
  */
 import type { Release } from "../../additions/deploy/releases/release.ts";
 import { shortCommit } from "../../additions/sources/source_text.ts";

@@ -15,8 +15,8 @@ export interface RolloutRevision {
   readonly number: number;
   readonly createdAt: string;
   /**
-   * True if a rollback gave this revision a new number, in which case `createdAt` is the time of the original revision.
-   * Set only for Deployments.
+   * True if a rollback reused this revision and gave it a new number. `createdAt` is then the original creation time,
+   * not the time of the rollback. Set only for Deployments.
    */
   readonly isReused?: boolean;
   readonly changeCause: string | undefined;

@@ -9,7 +9,7 @@ import { printableLines } from "./source_details.ts";
 export const isFailover = (error: unknown): boolean =>
   error instanceof ConnectionFailed || (error instanceof StatusError && error.code >= 500);
 
-/** Reads the build log of a Git source in parts. */
+/** Reads the build log of a Git source (a repository that the cluster deploys from), one page at a time. */
 export class BuildLogReader {
   readonly #cli: Cli;
   readonly #path: string;

@@ -1,4 +1,7 @@
-/** Shared by the commands that connect a Git source with its provider: `source webhook` and `source commit-status`. */
+/**
+ * Helpers for `wherry source webhook` and `wherry source commit-status`, which connect a deployed repository to its Git
+ * provider, such as GitHub.
+ */
 
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import type { Cli } from "../cli.ts";
@@ -10,7 +13,10 @@ export async function readSecretFile({ env }: Cli, file: string | undefined): Pr
   return new TextDecoder().decode(await readNamedFile(env.disk, absolutePath(env.workingDirectory, file)));
 }
 
-/** Rethrows a request's error. A server of an earlier release responds to these routes with 405. */
+/**
+ * Rethrows a request's error. A 405 is replaced with a clearer message, because it means that the server is too old for
+ * these routes.
+ */
 export function explainOldServer(error: unknown): never {
   if (error instanceof StatusError && error.code === 405)
     throw new Error("this server does not support webhooks or commit statuses. Upgrade it first");

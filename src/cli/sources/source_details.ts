@@ -79,6 +79,7 @@ export function sourceDetails(source: Source, nowMs: number): string {
   );
   const approveHint =
     error?.commit && `To accept that, run: wherry source approve ${name} ${shortCommit(error.commit)}`;
+  // Hazards are risky changes. A commit that has hazards waits for the user's approval.
   const outcome: [title: string, text: string | undefined][] =
     error?.hazards === undefined
       ? [

@@ -14,9 +14,11 @@ import type { Cli } from "../cli.ts";
 
 const Agent = z.object({
   name: z.string(),
+  // The servers that the agent is connected to.
   servers: z.array(z.string()),
   ingress: z.boolean(),
   joinedAt: z.string(),
+  // A second host that tried to connect with this agent's key, and was rejected.
   clone: z.object({ address: z.string(), refusedAt: z.string() }).optional(),
 });
 export type Agent = z.infer<typeof Agent>;
@@ -36,6 +38,7 @@ export function agentsText(agents: readonly Agent[]): string {
 
 const AgentState = z.object({
   nodeName: z.string(),
+  // `entryPoint` is the URL through which the agent joined. It is set only if that URL is not in `servers`.
   settings: z.object({ servers: z.array(z.string()), entryPoint: z.string().optional() }),
 });
 const NodeStatus = z.object({

@@ -35,6 +35,7 @@ export interface AppsReport {
 interface PrefetchedObjects {
   readonly pods: readonly Observed<Pod>[];
   readonly services: readonly Observed<Service>[];
+  /** The Ingresses that return 503 because their access control cannot be enforced. */
   readonly closedRoutes: readonly ClosedRoute[];
 }
 

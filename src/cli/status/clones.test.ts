@@ -1,6 +1,7 @@
 import { expect, test } from "bun:test";
 import { cloneReports } from "./clones.ts";
 
+// A clone is a second host that uses the key of a running node, such as a copy of its virtual machine.
 test("reports a rejected clone as a problem for five minutes, then as a warning for a day", () => {
   const refusedAt = "2026-01-01T00:00:00Z";
   const nodes = [{ name: "a1", clone: { address: "192.0.2.9", refusedAt } }, { name: "a2" }];

@@ -15,7 +15,8 @@ import { printable } from "../output/table.ts";
 /** How often to poll the cluster's resourceVersion for changes. */
 const pollMs = 500;
 /**
- * How often to redraw even without a change, because ages and server reachability do not affect the resourceVersion.
+ * How often to redraw even if the resourceVersion is unchanged. This keeps the displayed ages and the servers'
+ * reachability up to date.
  */
 const redrawMs = 5000;
 

@@ -13,11 +13,15 @@ const Members = z.object({
       connected: z.boolean(),
       roundTripMs: z.number().optional(),
       missingSince: z.string().optional(),
+      // True if the member has been unreachable ever since the responding server started.
       missingSinceStart: z.boolean().optional(),
+      // The directory on the member's full disk. Set only if a disk is full.
       fullDisk: z.string().optional(),
+      // A second host that tried to connect with this member's key, and was rejected.
       clone: z.object({ address: z.string(), refusedAt: z.string() }).optional(),
     }),
   ),
+  // How many more voting members may fail before writes are blocked.
   tolerates: z.number(),
   hasQuorum: z.boolean(),
 });

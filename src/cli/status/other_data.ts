@@ -32,8 +32,8 @@ export function otherDataReport(input: ProtectionInput & { readonly nowMs: numbe
 }
 
 /**
- * Formats the "Other data" lines. Omits images that are backed up and host paths that backups skip, because there can
- * be many of each. A separate note gives the number of skipped host paths.
+ * Formats the "Other data" lines. Two kinds of item are omitted, because there can be many of them: images with a good
+ * backup, and host paths that are not selected for backup. A separate note gives the number of those host paths.
  */
 export function otherDataLines({ otherData }: OtherDataReport): string[] {
   const shown = otherData.filter(({ kind, backup: { result } }) =>

@@ -28,6 +28,7 @@ export interface VolumeStatus {
         readonly state: ReplicaState;
         readonly standby?: string | undefined;
         readonly copyAgeSeconds?: number | undefined;
+        /** Whether automatic failover is currently ready to act. Omitted if it is not configured. */
         readonly failoverArmed?: boolean | undefined;
       }
     | undefined;
@@ -77,8 +78,7 @@ function volumeStatus(row: VolumeProtection, copyAgeMs: number | undefined, nowM
 }
 
 /**
- * Formats the volumes, then the `otherData` lines (about data outside volumes), then the problems, which can concern
- * either.
+ * Formats the volumes, followed by the `otherData` lines (about data outside volumes). The problems of both come last.
  */
 export function volumeLines({ volumes, volumeProblems }: VolumesReport, otherData: readonly string[] = []): string[] {
   const width = Math.max(0, ...volumes.map(({ namespace, claim }) => `${namespace}/${claim}`.length));

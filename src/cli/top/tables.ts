@@ -120,8 +120,8 @@ export async function showPods(cli: Cli, options: TopPodsOptions): Promise<void>
 }
 
 /**
- * Builds the rows for past pod usage. Deleted pods are included only if there is no selector, because their labels are
- * no longer known.
+ * Builds the rows for past pod usage. If a selector is given, deleted pods are omitted, because their labels are no
+ * longer known.
  */
 async function pastPodRows(
   cli: Cli,

@@ -13,8 +13,8 @@ export interface LocalArchive extends ArchiveInfo {
 }
 
 /**
- * Streams a file, following symlinks. This does not use the `Disk` interface, because `Disk` can only open a file for
- * writing or load all of it into memory.
+ * Streams a file, following symlinks. This does not use the `Disk` interface, because `Disk` cannot stream a file
+ * without opening it for writing.
  */
 async function* read(cli: Cli, path: string): AsyncGenerator<Uint8Array> {
   const directory = path.slice(0, path.lastIndexOf("/")) || "/";
@@ -98,6 +98,7 @@ async function upload(
 ) {
   const { api } = await cli.session();
   const { path, sha256, size } = archive;
+  // The server deletes all stored archives whose checksums are not in `keep`.
   const keep = uploadedArchives.map((uploaded) => uploaded.sha256);
   let node = storingNode;
   let offset = 0;

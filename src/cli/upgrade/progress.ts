@@ -58,6 +58,7 @@ export function upgradeLines({ archive, version, backup, nodes, startedAt, start
 export async function followUpgrade(cli: Cli, initialUpgrade: Upgrade): Promise<void> {
   const { clock } = cli.env;
   const printed = new Set<string>();
+  // `soakSeconds` is how long each node must stay ready with the new version.
   const unreachableTimeoutMs = (2 * initialUpgrade.timeoutSeconds + (initialUpgrade.soakSeconds ?? 0) + 60) * 1000;
   let [upgrade, lastResponseMs] = [initialUpgrade, clock.monotonicMs()];
   for (;;) {

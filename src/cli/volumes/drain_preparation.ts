@@ -33,7 +33,10 @@ import { volumeCluster } from "./volume_cluster.ts";
 
 /** How long to wait for an out-of-date standby copy to catch up. */
 const catchUpTimeoutMs = 60_000;
-/** How long to wait, after the standby has caught up, for the holder to set the volume's state to Protected. */
+/**
+ * How long to wait for the state "Protected" after the standby has caught up. That state confirms that the copy is
+ * complete.
+ */
 const protectedTimeoutMs = 3000;
 const dayMs = 86_400_000;
 
@@ -71,6 +74,7 @@ export async function prepareVolumesToLeave(
     for (const name of volumesOnNode) {
       const group = replicaGroupOf(inventory, name);
       const first = group.members.find(({ record }) => record.holder === node);
+      // Handle each group only once, at its first volume on this node.
       if (first?.name !== name || first.record.standby === undefined) continue;
       if (!group.workloads.some(({ pod }) => evictedPodUids.has(pod?.metadata.uid ?? ""))) continue;
       const onProgress = (line: string) => void cli.print(line);
@@ -93,7 +97,7 @@ export async function prepareVolumesToLeave(
   return { errors, stayingVolumes };
 }
 
-/** Whether each pod of the group has a ready replica on every one of `servers`, and none of its replicas is down. */
+/** Whether the group's pods have replicas on all of `servers`, and all of their replicas are ready. */
 function isRunningOnAll(
   { workloads }: ReplicaGroup,
   pods: readonly Observed<Pod>[],
@@ -112,7 +116,7 @@ const isAvailableServer = ({ metadata, status }: Observed<Node>): boolean =>
   metadata.labels?.[controlPlaneLabel] !== undefined &&
   (status.conditions ?? []).some(({ type, status }) => type === "Ready" && status === "True");
 
-/** Prepares an up-to-date copy of a group on one of the `available` servers. Returns the reason if that fails. */
+/** Prepares an up-to-date copy of a group on one of `availableServers`. Returns the reason if that fails. */
 async function prepareGroup(
   cluster: VolumeCluster,
   group: ReplicaGroup,
@@ -120,8 +124,10 @@ async function prepareGroup(
   available: readonly string[],
   { remainingMs, onProgress }: { readonly remainingMs: () => number; readonly onProgress: (line: string) => void },
 ): Promise<string | undefined> {
+  // A "hold" locks a volume during an operation such as a restore.
   const [hold] = group.members.flatMap(({ volume }) => holdOf(volume) ?? []);
   if (hold !== undefined) return describeHold(hold);
+  // "Switching" means that the volume is already moving to its standby.
   if (record.state === "Switching") return undefined;
   // Prefer the current standby.
   const servers = available.toSorted((a, b) => Number(b === record.standby) - Number(a === record.standby));

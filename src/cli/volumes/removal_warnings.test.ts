@@ -9,6 +9,7 @@ import {
 } from "../../kinds/storage/replicated.ts";
 import { type RemainingCopy, removalWarnings } from "./removal_warnings.ts";
 
+/** Returns the warning for removing `removedNode`. The volume's live data is on node "a". */
 function warning(change: Partial<ReplicaRecord>, node: string, copies: RemainingCopy[] = []): string | undefined {
   const annotations = { [replicaAnnotation]: JSON.stringify({ ...firstReplicaRecord("a", 0), ...change }) };
   const spec = { csi: { driver: replicatedDriver }, local: undefined };
@@ -44,6 +45,7 @@ test("warns that the node's host paths are lost", () => {
 test("warns that pods will freeze under automatic failover, and that copies are from different points in time", () => {
   const record = { standby: "b", state: "Protected" } as const;
   const copy = { node: "b", volume: "pv-db", ageMs: 5000 };
+  // `armed` means that automatic failover is active.
   expect(warning({ ...record, armed: true }, "a", [copy])).toMatch(/pods there freeze.*only if three votes remain/);
   expect(warning(record, "a", [{ ...copy, isMixed: true }])).toMatch(/not from one instant.*pv-db --allow-mixed$/);
 });

@@ -9,7 +9,9 @@ export interface RemainingCopy {
   readonly node: string;
   readonly volume: string;
   readonly ageMs: number;
-  /** True if the node's copies of the workload's volumes, including this one, are from different points in time. */
+  /**
+   * True if this copy is from a different point in time than the copies of the workload's other volumes on this node.
+   */
   readonly isMixed?: boolean;
 }
 
@@ -45,6 +47,10 @@ function localLine({ kind, namespace, claim, volume, path }: Item): string {
   return `${claimName}  ${volume.spec.capacity?.storage ?? "unknown size"}  ${path}`;
 }
 
+/**
+ * Returns the warning for a replicated volume. Its `holder` is the node with the live data, and its `standby` has a
+ * copy. `armed` means that automatic failover is active.
+ */
 function replicatedLine(
   { volume, claim, namespace }: Item,
   node: string,

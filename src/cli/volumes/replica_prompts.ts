@@ -31,8 +31,8 @@ export async function volumeNameOf(cli: Cli, client: Client, argument: string): 
   const volume = await client.get(persistentVolumeKind, { name: volumeName }).catch((error) => {
     if (!isNotFound(error)) throw error;
   });
-  // Copies of a volume can still exist after its PersistentVolume is deleted. In that case, use the claim's phase to
-  // tell whether it was bound. The phase can be trusted, because only the volume binder sets it.
+  // Check that the claim was really bound to this volume. The PersistentVolume may be deleted while copies of its data
+  // remain. In that case, rely on the claim's phase, which only the volume binder can set.
   if (volume === undefined ? claim.status.phase === "Pending" : !volumeOfClaim(claim, [volume]))
     throw new Error(
       `claim "${namespace}/${name}" is not bound to the volume ${volumeName}; see "wherry describe pvc ${name}"`,

@@ -62,7 +62,7 @@ export function trashTable(deletions: readonly Deletion[], nowMs: number): strin
   );
 }
 
-/** Prints the trash table. For each entry that never expires, also prints the reason and how to restore it. */
+/** Prints the trash table. If an entry never expires, also prints why it is kept and how to restore it. */
 export async function printTrashTable(cli: Cli, deletions: readonly Deletion[]): Promise<void> {
   await cli.print(trashTable(deletions, cli.env.clock.now()));
   for (const deletion of deletions) {

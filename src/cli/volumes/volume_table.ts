@@ -24,6 +24,7 @@ function backupText({ lastGoodBackup, lastBackupResult }: VolumeRow, nowMs: numb
   return lastBackupResult === undefined || lastBackupResult === "good" ? age : `${age} (latest ${lastBackupResult})`;
 }
 
+/** Describes the standby, the node that keeps a copy of a replicated volume. */
 function standbyText({ replication }: VolumeRow): string {
   if (replication?.standby === undefined) return replication === undefined ? emptyCell : "none";
   const { standby, copyAgeSeconds } = replication;
@@ -32,6 +33,7 @@ function standbyText({ replication }: VolumeRow): string {
 }
 
 function statusText({ phase, hold, replication }: VolumeRow): string {
+  // A "hold" locks a volume during an operation such as a restore.
   if (hold !== undefined) return `Held (${hold.operation})`;
   return phase === "Bound" && replication !== undefined ? replication.state : phase;
 }

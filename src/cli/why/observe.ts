@@ -104,6 +104,7 @@ export async function observe(cli: Cli, { kind, object }: DiagnosisTarget): Prom
     ingresses,
     tlsSecrets,
     jobs,
+    // "Closed routes" are Ingresses that return 503 because their access control cannot be enforced.
     closedRoutes: closedRoutes.filter((route) =>
       relatedServices.some(({ metadata }) => route.services.includes(metadata.name)),
     ),
@@ -130,8 +131,8 @@ export async function observe(cli: Cli, { kind, object }: DiagnosisTarget): Prom
 const historyPeriodMs = 7 * 86_400_000;
 
 /**
- * Reads the event history of a namespace. Node events are in the default namespace. Returns an empty list if the server
- * runs an earlier release or has the history disabled.
+ * Reads the event history of a namespace. For a node, omit `namespace`, because node events are stored in "default".
+ * Returns an empty list if the server runs an older Wherry version or has the history disabled.
  */
 export async function pastEvents(
   api: Session["api"],
@@ -200,7 +201,8 @@ async function configTimesOf({ api, namespace }: Session, pods: readonly Observe
   }
   const read = async ([path, kind]: readonly [string, ConfigObject["kind"]]): Promise<ConfigObject[]> => {
     const name = path.slice(path.indexOf("/") + 1);
-    // The API does not validate these references, so a pod can name an object that cannot exist.
+    // Skip "." and "..", which are not valid in a request path. A pod can contain such names, because the API does not
+    // validate its references.
     if (name === "." || name === "..") return [];
     const resource = resourcePath(kind === "Secret" ? secretKind : configMapKind, namespace, name);
     const response = await api.json({ method: "GET", path: resource, accept: metadataOnly }).catch(() => undefined);

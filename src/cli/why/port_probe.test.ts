@@ -10,9 +10,11 @@ function probe(errorText: string): Promise<boolean> {
   const halfClosed = Promise.withResolvers<void>();
   async function* messages() {
     await halfClosed.promise;
+    // Channel 1 carries errors.
     if (errorText !== "") yield Uint8Array.of(1, ...new TextEncoder().encode(errorText));
   }
   const send = async (frame: Uint8Array) => {
+    // The frame [255, 0] half-closes the data channel.
     if (frame.join() === "255,0") halfClosed.resolve();
   };
   const connection = { protocol: "v5.channel.k8s.io", messages: messages(), send, close: () => undefined };

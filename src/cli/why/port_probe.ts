@@ -5,8 +5,8 @@ import { portProtocols } from "../streams/port_stream.ts";
 
 /**
  * The probe timeout. It is long because a closed port can take seconds to detect on a busy host: after a refused
- * connection, the node tries again from a helper process inside the pod. An open port rarely reaches the timeout,
- * because most servers close the connection once the client has half-closed it.
+ * connection, the node tries again from a helper process inside the pod. Probes of open ports are usually still fast,
+ * because most servers disconnect as soon as the client half-closes.
  */
 const timeoutMs = 3000;
 const [v5Protocol] = portProtocols;

@@ -32,6 +32,7 @@ export function whyText(diagnosis: Diagnosis, nowMs: number, width: number): str
       text.push(...wrapText(`${printable(step.text)}${times}`, width, " ".repeat(column), start));
     }
   }
+  // The first line describes the pod, and the other lines describe its containers.
   const [pod, ...containers] = diagnosis.containers;
   if (pod !== undefined) {
     text.push("", `Pod ${pod}`);

@@ -38,7 +38,7 @@ export interface ApiRequest {
   readonly contentType?: string;
   /** Sent as JSON. */
   readonly body?: unknown;
-  /** Receives each message in the Warning header, instead of the client's default handler. */
+  /** Called for each message in the response's Warning header. Overrides the client's default warning handler. */
   readonly warn?: (text: string) => void;
 }
 
@@ -51,8 +51,8 @@ export function resourcePath(
   namespace: string | undefined,
   ...segments: readonly string[]
 ): string {
-  // Reject an empty name, "." and "..". The path would then address the entire collection or namespace, which a DELETE
-  // would remove.
+  // Reject the names "", "." and "..". With such a name, the path would refer to the entire collection or namespace,
+  // and a DELETE request would remove all of it.
   if (segments[0] === "") throw new Error("resource name may not be empty");
   for (const part of [kind.namespaced ? namespace : undefined, ...segments])
     if (part === "." || part === "..") throw new Error(`invalid resource name "${part}": may not be '${part}'`);

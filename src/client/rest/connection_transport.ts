@@ -1,4 +1,7 @@
-/** Lets the typed client use a RestClient, with its credentials, impersonation and timeouts. */
+/**
+ * Adapts a RestClient to the Transport interface, so that the typed Client can use the RestClient's credentials,
+ * impersonation and timeouts.
+ */
 
 import { readStatus } from "../../kinds/meta/read_status.ts";
 import { parseJson } from "../../lib/json/text.ts";

@@ -21,7 +21,7 @@ const Group = z.object({
     z.object({
       version: z.string(),
       resources: z.array(Resource).default([]),
-      /** "Stale" if the version's extension API server does not respond. */
+      /** Set to "Stale" if the extension API server for this version does not respond. */
       freshness: z.string().optional(),
     }),
   ),

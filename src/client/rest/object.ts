@@ -24,8 +24,8 @@ export interface AnyMeta {
 }
 
 /**
- * Treats a response as an object. Safe cast: the server responds with a JSON object whose metadata has the published
- * types.
+ * Casts a response to AnyObject. Safe cast: the server always responds with a JSON object that has standard Kubernetes
+ * metadata.
  */
 export function anyObject(response: unknown): AnyObject {
   return response as AnyObject;

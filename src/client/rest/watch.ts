@@ -22,8 +22,8 @@ export async function* readLines(stream: AsyncIterable<Uint8Array>): AsyncGenera
 }
 
 /**
- * Yields watch events until the server, `signal` or --request-timeout ends the watch. If the server sends an ERROR
- * event, throws it as a StatusError.
+ * Yields watch events until the server closes the watch, `signal` is aborted, or --request-timeout expires. An ERROR
+ * event is thrown as a StatusError.
  */
 export async function* watchEvents(
   api: RestClient,

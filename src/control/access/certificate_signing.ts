@@ -12,7 +12,7 @@ import {
 import { editable, type Observed } from "../../kinds/kind.ts";
 import type { ControlContext } from "../context.ts";
 
-/** Signs certificates with the cluster CA. See Pki. */
+/** Signs certificates with the cluster CA. The methods wrap those of the `Pki` interface in env/pki.ts. */
 export interface CertificateAuthority {
   readRequest(requestPem: string): Promise<RequestedNames>;
   certify(requestPem: string, certification: SigningOptions): Promise<string>;
@@ -32,7 +32,8 @@ const nodesGroup = "system:nodes";
 
 /**
  * Signs approved requests for the built-in signers, and auto-approves kubelet client certificates if RBAC allows it.
- * Deletes a request an hour after it was decided, or a day after it was created if it is still pending.
+ * Deletes a request an hour after it was approved, denied or marked as failed, or a day after it was created if it is
+ * still pending.
  */
 export function runCertificateSigning(context: CertificateSigningContext, signal: AbortSignal): Promise<void> {
   const { client, informers, clock, certificateAuthority: authority } = context;
@@ -106,8 +107,8 @@ function signingOptionsOf({ usages = [], expirationSeconds = maxValiditySeconds 
 }
 
 /**
- * Returns the reason why the signer must reject the request even if it is approved, or undefined if the request is
- * valid. The rules and messages match Kubernetes.
+ * Checks a request against the signer's rules, which apply even to approved requests. Returns the reason for rejecting
+ * the request, or undefined if it is valid. The rules and messages match Kubernetes.
  */
 export function signerProblem(signer: string, names: RequestedNames, usages: readonly string[]): string | undefined {
   const requiredUsage = signer === builtInSigners.kubeletServing ? "server auth" : "client auth";

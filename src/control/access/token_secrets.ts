@@ -14,7 +14,7 @@ const maxWaitMs = 86_400_000;
 const accountNameAnnotation = "kubernetes.io/service-account.name";
 const accountUidAnnotation = "kubernetes.io/service-account.uid";
 
-/** Issues the token of `account` that is stored in the Secret `secret` in the same namespace. */
+/** Issues a token for `account`. `secretName` names the Secret, in the same namespace, that will store the token. */
 export type IssueSecretToken = (
   namespace: string,
   account: { readonly name: string; readonly uid: string },
@@ -78,8 +78,8 @@ export function runTokenSecrets(context: TokenSecretsContext, signal: AbortSigna
 }
 
 /**
- * Returns the ServiceAccount's metadata. Falls back to the API on a cache miss, because an account and its Secret are
- * often created together.
+ * Returns the ServiceAccount's metadata. Falls back to the API on a cache miss, because an account that was created
+ * together with its Secret may not be cached yet.
  */
 async function accountOf({ client, informers }: ControlContext, namespace: string, name: string) {
   const cached = informers.of(serviceAccountKind).get(namespace, name);

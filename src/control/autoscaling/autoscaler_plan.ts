@@ -15,7 +15,7 @@ import { limitReplicas, type ScalingHistory } from "./scaling_limits.ts";
 /** The inputs of one scaling decision for a HorizontalPodAutoscaler. */
 export interface AutoscalerView {
   readonly autoscaler: Observed<HorizontalPodAutoscaler>;
-  /** The target's current desired replica count. */
+  /** The target's `spec.replicas` before this decision. */
   readonly currentReplicas: number;
   /**
    * The replica count that each metric proposes, in the order of the spec. Ignored if `replicasWithoutMetrics` returns
@@ -43,19 +43,22 @@ export interface AutoscalerEvent {
 
 export interface AutoscalerPlan {
   readonly conditions: HorizontalPodAutoscalerCondition[];
-  /** Undefined if the metrics are unavailable, in which case the target is not scaled. */
+  /** The new replica count. Undefined if the metrics are unavailable, in which case the target is not scaled. */
   readonly replicas: number | undefined;
   /** Why the replica count changes. */
   readonly reason: string;
-  /** The recommendation to record in the history. Undefined if the metrics produced none. */
+  /**
+   * The highest replica count that any metric proposed, before limits were applied. It is recorded in the scaling
+   * history. Undefined if the metrics were unavailable or not needed.
+   */
   readonly proposal: number | undefined;
   readonly metrics: MetricStatus[] | undefined;
   readonly events: readonly AutoscalerEvent[];
 }
 
 /**
- * Returns the new replica count if the target is at zero or outside the min and max bounds, because no metrics are
- * needed in those cases. Otherwise returns undefined.
+ * Decides the replica count in the cases that need no metrics: a user has scaled the target to zero, or the count is
+ * outside the range from minReplicas to maxReplicas. Returns undefined in all other cases.
  */
 export function replicasWithoutMetrics(
   { spec, status }: Observed<HorizontalPodAutoscaler>,

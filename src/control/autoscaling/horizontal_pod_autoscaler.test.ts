@@ -22,7 +22,7 @@ const cpu: MetricSpec = {
   resource: { name: "cpu", target: { type: "Utilization", averageUtilization: 50 } },
 };
 
-/** Runs an autoscaler and its target Deployment on a fake node. The Deployment starts with `size` pods. */
+/** Runs an autoscaler and its target Deployment on a fake node. The Deployment starts with `initialReplicas` pods. */
 async function withAutoscaler(
   spec: Partial<HorizontalPodAutoscalerSpec>,
   readExtension: ReadExtension | undefined,

@@ -54,7 +54,7 @@ export function runAutoscalerController(
       const ageMs = clock.now() - (timeMs(autoscaler.metadata.creationTimestamp) ?? 0);
       queue.addAfter(keyOf(autoscaler), Math.min(syncPeriodMs, syncPeriodMs - ageMs));
     },
-    // Ignore status updates, because each reconcile can cause one.
+    // Ignore status updates. Each reconcile can write the status, so reacting to them could cause a loop.
     update: (autoscaler, old) => {
       if (!same(autoscaler.spec, old.spec) || autoscaler.metadata.uid !== old.metadata.uid) enqueue(autoscaler);
     },
@@ -98,8 +98,8 @@ export function runAutoscalerController(
 
     const { conditions, replicas = current, reason } = plan;
     const shouldRescale = replicas !== current;
-    // A user has scaled the target up from zero, so clear the ScaledToZero condition. The condition marks a scale to
-    // zero by the autoscaler. If it stayed set, a user's next scale to zero would not pause autoscaling.
+    // Clear the ScaledToZero condition if a user has scaled the target up from zero. Otherwise, if the user later set
+    // the replicas to zero, the autoscaler would mistake that for its own action and would not pause.
     if (current > 0 && replicas > 0 && isScaledToZero(conditions)) setScaledToZero(conditions, current, nowMs);
     if (shouldRescale && replicas === 0) {
       // Write the ScaledToZero condition before scaling, because a target that is at zero without this condition is

@@ -106,6 +106,8 @@ export async function proposeByMetric(
         type: "Object",
         object: { metric: editable(metric), current, describedObject: editable(describedObject) },
       };
+      // Kubernetes describes an Object metric with an AverageValue target as an "external metric". `errorDetail` is
+      // non-empty for exactly that target type.
       const displayName = errorDetail === "" ? `${kind} metric ${metric.name}` : externalMetricName(metric);
       return { replicas, name: displayName, status };
     } catch (error) {
@@ -170,8 +172,9 @@ async function replicasForResourceMetric(
 }
 
 /**
- * Computes the replica count for a single-valued (Object or External) metric. For a Value target, compares the value
- * with the target. For an AverageValue target, first divides the value among the pods.
+ * Computes the replica count for an Object or External metric, which has one value for the whole workload. A `Value`
+ * target is compared with the metric directly. An `AverageValue` target is compared with the metric divided by the
+ * number of replicas.
  */
 function replicasForSingleValue(
   milli: number,

@@ -30,7 +30,10 @@ export class Metrics {
     this.#context = context;
   }
 
-  /** The resource usage of the pods that match `selector`, or of one container in each. */
+  /**
+   * Reads the resource usage of the pods that match `selector`. If `container` is given, only that container's usage is
+   * counted.
+   */
   async readResourceMetric(
     resource: string,
     namespace: string,
@@ -71,8 +74,8 @@ export class Metrics {
   }
 
   /**
-   * Reads a custom metric of one object. Queries only the autoscaler's namespace, because the autoscaler's author may
-   * have no permissions elsewhere.
+   * Reads a custom metric of one object. Queries only the autoscaler's namespace, because the user who created the
+   * autoscaler may have no permissions elsewhere.
    */
   async readObjectMetric(
     metric: DeepReadonly<MetricIdentifier>,

@@ -44,9 +44,11 @@ const cpuInitializationMs = 300_000;
 const initialReadinessDelayMs = 30_000;
 
 /**
- * Returns the replica count that would bring the average to its target. Unready pods and pods without metrics can only
- * dampen the change. When scaling up, both groups count as idle. When scaling down, pods without metrics count as fully
- * loaded. Throws with Kubernetes' message if there are no usable metrics.
+ * Returns the replica count that would bring the average usage per pod to its target. Unready pods and pods without
+ * metrics are counted conservatively, so that they can only make the change smaller:
+ * - When scaling up, both count as idle.
+ * - When scaling down, pods without metrics count as fully loaded.
+ * Throws with Kubernetes' message if there are no usable metrics.
  */
 export function replicasByPods(
   target: PodTarget,
@@ -121,7 +123,8 @@ function isStarting(pod: ObservedPod, { atMs, windowMs }: Reading, nowMs: number
   const readyTransitionMs = timeMs(condition.lastTransitionTime) ?? 0;
   const isUnready = condition.status === "False";
   if (startMs + cpuInitializationMs > nowMs) return isUnready || atMs < readyTransitionMs + windowMs;
-  // After the initialization period, only a pod that was never ready counts as starting.
+  // After the initialization period, a pod counts as starting only if it was never ready. That is assumed if its Ready
+  // condition has been False since shortly after the pod started.
   return isUnready && startMs + initialReadinessDelayMs > readyTransitionMs;
 }
 

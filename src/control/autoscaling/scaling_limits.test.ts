@@ -15,7 +15,7 @@ const historyOfChanges = (...all: [secondsAgo: number, by: number][]): ScalingHi
   changes: all.map(([seconds, by]) => ({ atMs: timeAgo(seconds), replicaDelta: by })),
 });
 
-/** A behavior with the API server's defaults. */
+/** Builds a `spec.behavior` from the API server's defaults and the given overrides. */
 const withDefaults = (overrides: HorizontalPodAutoscalerBehavior = {}): HorizontalPodAutoscalerBehavior => {
   const percentPolicy = { type: "Percent", value: 100, periodSeconds: 15 };
   return {

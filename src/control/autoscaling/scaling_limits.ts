@@ -13,9 +13,11 @@ export interface ScalingHistory {
 
 export interface LimitResult {
   readonly replicas: number;
-  /** Whether a stabilization window changed the proposal, for the AbleToScale condition. */
+  /**
+   * The reason and message for the AbleToScale condition. They say whether a stabilization window changed the proposal.
+   */
   readonly stabilized: Explanation;
-  /** Whether a replica bound or a rate limit changed the proposal, for the ScalingLimited condition. */
+  /** The ScalingLimited condition, which says whether a replica bound or a rate limit changed the proposal. */
   readonly limited: Explanation & { readonly status: "True" | "False" };
 }
 
@@ -137,7 +139,7 @@ function rateLimit(
     const start = current - netChangeWithin(periodSeconds);
     if (type === "Pods") return start + direction * value;
     const limit = start * (1 + (direction * value) / 100);
-    // Round up, because a small replica count could otherwise never grow.
+    // Round up when scaling up, because a small replica count could otherwise never grow.
     return direction > 0 ? Math.ceil(limit) : Math.trunc(limit);
   });
   // "Min" selects the smallest change, in either direction.

@@ -67,7 +67,8 @@ export function planBudget(
         currentHealthy,
         desiredHealthy,
         expectedPods,
-        // With no expected pods, allow no disruption, so that new pods are protected until the next reconcile.
+        // If no pods are expected yet, allow no disruptions. Otherwise the first pods to appear could be evicted before
+        // the next reconcile counts them.
         disruptionsAllowed: expectedPods > 0 ? Math.max(0, currentHealthy - desiredHealthy) : 0,
         ...(Object.keys(disruptedPods).length > 0 ? { disruptedPods } : {}),
         observedGeneration: metadata.generation,

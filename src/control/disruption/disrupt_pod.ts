@@ -12,9 +12,9 @@ export interface DisruptionCause {
 }
 
 /**
- * Records `cause`, if given, in the pod's DisruptionTarget condition, then deletes the pod. Set `markFailed` if no
- * kubelet will report the pod's final status: the pod is then also marked as failed. Does nothing if the pod is gone or
- * has been replaced by another pod of the same name.
+ * Deletes the pod. If `cause` is given, it is first recorded in the pod's DisruptionTarget condition. Does nothing if
+ * the pod is gone or has been replaced by another of the same name. `markFailed` also sets the phase to Failed. Use
+ * this option if no kubelet will report the final status.
  */
 export async function disruptPod(
   { client, clock }: Pick<ControlContext, "client" | "clock">,

@@ -16,13 +16,13 @@ import { same } from "../same.ts";
 import { type Budget, countsByWorkload, planBudget } from "./budget_plan.ts";
 import { workloadSize } from "./workload_size.ts";
 
-/** The delay before retrying a workload whose size could not be read. */
+/** How long to wait before retrying if a workload's replica count could not be read. */
 const retryMs = 300_000;
 
 /**
- * Maintains the number of allowed disruptions in each PodDisruptionBudget's status. The API server decrements it with
- * each eviction (api/registry/subresources/eviction.ts). If the expected number of pods is unknown, no disruption is
- * allowed. The arithmetic is in budget_plan.ts.
+ * Maintains the number of allowed disruptions in each PodDisruptionBudget's status. The API server decrements that
+ * number with each eviction (api/registry/subresources/eviction.ts). If the expected number of pods is unknown, no
+ * disruption is allowed. The arithmetic is in budget_plan.ts.
  */
 export function runDisruptionController(
   context: ControlContext & { readonly kinds: KindRegistry },

@@ -22,8 +22,8 @@ function msUntilStale(pod: ObservedPod, nowMs: number): number | undefined {
 }
 
 /**
- * Clears a pod's DisruptionTarget condition if the pod still exists two minutes later, which means that the eviction
- * failed or was interrupted.
+ * Clears stale DisruptionTarget conditions. If a pod still exists two minutes after the condition was set, its eviction
+ * must have failed or been interrupted.
  */
 export function runStaleDisruptionController(context: ControlContext, signal: AbortSignal): Promise<void> {
   const { client, informers, clock } = context;

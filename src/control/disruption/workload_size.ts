@@ -16,8 +16,8 @@ export interface WorkloadSize {
 }
 
 /**
- * Sums the desired replicas of the pods' workloads, which are read from the scale subresource. Throws with Kubernetes'
- * message if a pod's controller has no scale subresource.
+ * Sums the desired replica counts of the workloads that own the pods. Each count is read from the scale subresource.
+ * Throws with Kubernetes' message if a pod's controller has no such subresource.
  */
 export async function workloadSize(
   client: Client,

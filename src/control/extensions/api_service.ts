@@ -16,8 +16,8 @@ export interface ApiServiceContext extends ControlContext {
 }
 
 /**
- * How often to check an unavailable server. Shorter than `availableRecheckMs`, so that clients can use the server soon
- * after it recovers.
+ * How often to check an unavailable extension API server. The interval is short, so that clients can use the server
+ * soon after it recovers.
  */
 const unavailableRetryMs = 2000;
 const availableRecheckMs = 10_000;
@@ -52,9 +52,10 @@ export function localApiServices(kinds: readonly AnyKind[]): ReadonlyMap<string,
   const byName = new Map<string, APIService>();
   for (const { group, version, isFallback } of kinds) {
     // A fallback kind is served by Wherry only until an add-on takes it over. Create no APIService for it, because the
-    // add-on creates one with the same name.
+    // add-on creates its own APIService with the same name.
     if (isFallback) continue;
-    // The apiregistration group cannot be delegated, because it defines which server handles the other groups.
+    // The apiregistration group gets no APIService. It defines how the other groups are routed, so it can never be
+    // routed to an extension API server itself.
     if (group === apiServiceKind.group) continue;
     const groupPriorityMinimum = priorities[group];
     const name = `${version}.${group}`;

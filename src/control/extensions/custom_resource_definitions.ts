@@ -19,8 +19,8 @@ type Definition = Observed<CustomResourceDefinition>;
 const checkAgainMs = 1_000;
 
 /**
- * Decides which CRDs are served (conditions and acceptedNames), and deletes a terminating CRD's objects before the CRD
- * is removed.
+ * Runs the CRD controller. It sets each CRD's conditions and acceptedNames, which determine whether the resource is
+ * served. When a CRD is being deleted, the controller first deletes its custom resources.
  */
 export function runCustomResourceDefinitions(
   context: ControlContext & { readonly kinds: KindRegistry },

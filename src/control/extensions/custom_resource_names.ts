@@ -18,8 +18,8 @@ export interface NamingDecision {
 }
 
 /**
- * Decides which of a CRD's requested names are accepted, given the other CRDs in `others`. A name is taken if another
- * CRD lists it in acceptedNames. An established CRD stays established. Messages and reasons match Kubernetes.
+ * Decides which of a CRD's requested names are accepted. A name is unavailable if a CRD in `others` already lists it in
+ * acceptedNames. An established CRD stays established. Messages and reasons match Kubernetes.
  */
 export function decideAcceptedNames(
   definition: Definition,
@@ -28,7 +28,8 @@ export function decideAcceptedNames(
 ): NamingDecision {
   const { names: requestedNames, group } = definition.spec;
   const currentNames: Names = definition.status.acceptedNames ?? { kind: "", plural: "" };
-  // Built-in names count as taken. A CRD with such a name would share the built-in kind's storage prefix and objects.
+  // The names of built-in kinds are unavailable too, because a CRD with such a name would read and write the built-in
+  // kind's stored objects.
   const takenNames: Names[] = [
     ...builtIn.filter((kind) => kind.group === group).map((kind) => ({ ...kind, listKind: listKindOf(kind) })),
     ...others

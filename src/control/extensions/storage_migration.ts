@@ -1,7 +1,7 @@
 /**
- * Runs StorageVersionMigrations, one at a time. Each object gets an empty patch, which the API server writes only if
- * the object is stored in another version or under another encryption key. A pass is therefore safe to repeat, and a
- * new leader starts an unfinished migration from the beginning.
+ * Runs StorageVersionMigrations, one at a time. A migration pass sends an empty patch for each object. The API server
+ * rewrites the object only if its storage version or encryption key is outdated. A pass is therefore safe to repeat, so
+ * a new leader simply restarts an unfinished migration.
  */
 
 import { type ControllerOptions, runController } from "../../client/controller.ts";
@@ -37,7 +37,8 @@ type Definition = Observed<CustomResourceDefinition>;
  */
 const discoveryTimeoutMs = 60_000;
 /**
- * The delay before rewriting objects, so that the other servers see a new storage version and stop writing the old one.
+ * How long to wait before rewriting custom resources. This gives the other API servers time to see the CRD's new
+ * storage version and stop writing the old version.
  */
 const settleMs = 5_000;
 const retryMs = 10_000;
@@ -155,7 +156,7 @@ async function migrate(
   }
   if (definitionBefore !== undefined) {
     const definitionAfter = await client.get(customResourceDefinitionKind, { name: resource });
-    // The storage version may have changed during the pass.
+    // Run another pass if the CRD changed during this pass, because its storage version may be different now.
     if (
       definitionAfter.metadata.uid !== definitionBefore.metadata.uid ||
       definitionAfter.metadata.generation !== definitionBefore.metadata.generation
@@ -183,7 +184,8 @@ async function rewrite({ client }: Context, kind: AnyKind, { namespace, name }: 
     await client.patch(kind, { namespace, name }, "application/merge-patch+json", {});
   } catch (error) {
     if (!(error instanceof StatusError)) throw error;
-    // A 404 about something else, such as a version that is no longer served, does not mean that the object is gone.
+    // Ignore a 404 only if it names this object, which means that the object was deleted. A 404 can have other causes,
+    // such as an API version that is no longer served.
     if (isNotFound(error) && error.details?.name === name) return;
     const object = namespace ? `${namespace}/${name}` : name;
     throw new StatusError(error.code, error.reason, `cannot rewrite ${object}: ${error.message}`);

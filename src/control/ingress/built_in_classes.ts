@@ -8,8 +8,8 @@ import { type IngressClass, ingressClassKind } from "../../kinds/networking/ingr
 import type { ControlContext } from "../context.ts";
 
 /**
- * Annotations on the kube-system namespace which record that each class has been created. They ensure that a class is
- * not re-created if a user deletes it.
+ * The annotations on the kube-system namespace that mark each class as created. Only their presence matters. They
+ * prevent a class from being re-created after a user deletes it.
  */
 const markers = { ingress: "wherry.io/ingress-class", gateway: "wherry.io/gateway-class" };
 const kubeSystem = { name: "kube-system" };

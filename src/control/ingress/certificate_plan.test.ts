@@ -13,6 +13,8 @@ test("renewal is due after two thirds of the lifetime, or after half if the life
 
 test("renewal is postponed rather than dropping a reachable host that fails validation", () => {
   const current = { certificate: "", key: "", names: ["a", "b"], notBeforeMs: 0, notAfterMs: 90 * dayMs };
+  // Returns the hosts that would be ordered on the given day of the certificate's 90-day lifetime. Renewal is due from
+  // day 60. An unreachable host is one whose DNS records point elsewhere.
   const order = (hosts: string[], failingHost: string, isUnreachable: boolean, day: number) =>
     hostsToOrder(hosts, [{ host: failingHost, isUnreachable }], current, day >= 60, day * dayMs);
   expect(order(["a", "b"], "b", false, 61)).toEqual([]);

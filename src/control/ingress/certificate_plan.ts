@@ -80,19 +80,19 @@ export const directoryAnnotation = "wherry.io/acme-directory";
 
 const dayMs = 86_400_000;
 /**
- * How long before expiry Wherry replaces a certificate that a user provided. The replacement comes one day before
- * `wherry doctor` would start to warn about the expiry of a long-lived certificate.
+ * How long before expiry Wherry replaces a user-provided certificate. This is one day before `wherry doctor` would warn
+ * about the expiry.
  */
 const takeOverBeforeMs = 22 * dayMs;
 
 export type SecretState =
   /**
-   * Wherry must not write the Secret. `reason` is a phrase, such as "is immutable", that follows the Secret's name in
-   * messages.
+   * Wherry must not write the Secret. `reason` completes the sentence "Secret NAME ...", for example with "is
+   * immutable".
    */
   | { readonly owner: "other"; readonly reason: string }
   /**
-   * Wherry may write the Secret. If `owner` is "user", a user created the Secret, and Wherry takes it over at
+   * Wherry may write the Secret. "user" means that the Secret was created by hand, and that Wherry takes it over at
    * `renewAtMs`.
    */
   | {
@@ -150,7 +150,7 @@ export function renewalTimeMs({ notBeforeMs, notAfterMs }: Validity): number {
   return notAfterMs - lifetimeMs / (lifetimeMs < 10 * dayMs ? 2 : 3);
 }
 
-/** The time after which a renewal omits the hosts that still fail. */
+/** Returns the time at which renewal stops waiting for hosts that fail validation, and proceeds without them. */
 export function partialRenewalTimeMs({ notBeforeMs, notAfterMs }: Validity): number {
   return notAfterMs - (notAfterMs - notBeforeMs) / 4;
 }
@@ -159,7 +159,7 @@ export function uncoveredHosts(current: ServedCertificate | undefined, hosts: re
   return hosts.filter((host) => !matchesHost(current?.names ?? [], host));
 }
 
-/** A host that cannot be included in an order now. */
+/** A host that cannot be included in an ACME order now. */
 export interface HostProblem {
   readonly host: string;
   /**
@@ -170,8 +170,9 @@ export interface HostProblem {
 
 /**
  * Returns the hosts to order a certificate for now, or an empty list if no order is needed. Hosts with a problem are
- * omitted so that they do not block the other hosts. However, if that would drop a reachable host from the current
- * certificate, the order is postponed until a quarter of the lifetime remains, because the problem may be temporary.
+ * omitted, so that they do not block the others. There is one exception, because a problem may be temporary. If the
+ * current certificate covers a failing but reachable host, the whole order waits until only a quarter of the lifetime
+ * remains.
  */
 export function hostsToOrder(
   hosts: readonly string[],
@@ -195,7 +196,7 @@ const isPrivate = (address: string) =>
   /^(10\.|127\.|169\.254\.|192\.168\.|172\.(1[6-9]|2\d|3[01])\.|100\.(6[4-9]|[7-9]\d|1[01]\d|12[0-7])\.)/.test(address);
 
 /**
- * Returns an error message if the host's DNS records (`found`) do not point to the nodes' addresses (`nodeAddresses`).
+ * Returns an error message if the host's DNS records do not point to a node.
  * Nodes do not report their IPv6 addresses, so AAAA records are checked with an HTTP request instead
  * (acme/http_challenges.ts).
  */

@@ -43,8 +43,8 @@ export async function storeCertificate(
 }
 
 /**
- * Records the CA's ACME directory URL in a Secret that an older Wherry release wrote, so that a later change of CA is
- * detected.
+ * Adds the ACME directory annotation to a Secret, so that a later change of CA can be detected. Needed for Secrets from
+ * older Wherry releases, which did not set the annotation.
  */
 export async function recordAcmeDirectory(
   client: Client,

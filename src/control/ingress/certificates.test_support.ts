@@ -40,7 +40,10 @@ export class CertificateCluster implements Disposable {
   readonly client = new Client(new FakeApi(realClock, realRandom));
   /** DNS records. Other hosts resolve to the node. */
   readonly dns = new Map<string, readonly string[]>();
-  /** How other addresses respond: with an HTTP status, or like the node. Addresses not listed here are unreachable. */
+  /**
+   * The servers at addresses other than `nodeAddress`. A number is the HTTP status that the server returns. "node"
+   * makes the address another address of the node. Unlisted addresses are unreachable.
+   */
   readonly otherServers = new Map<string, number | "node">();
   readonly #stop = new AbortController();
   #stopLeader = new AbortController();

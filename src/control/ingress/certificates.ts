@@ -36,13 +36,14 @@ export async function runCertificates(
   const nodes = informers.of(nodeKind);
   const events = new CertificateEvents(eventRecorder(context, "certificates"), context);
   const acme = new AcmeIssuer(context, acmeOptions, events, () => challengeNodes(nodes.list()), signal);
-  // Separate queues, so that an unresponsive ACME CA does not delay internal certificates.
+  // Each TLS mode has its own queue, so that an unresponsive ACME CA ("auto") does not delay certificates from the
+  // internal CA.
   const queues: Record<TlsMode, WorkQueue> = { auto: new WorkQueue(clock), internal: new WorkQueue(clock) };
 
   let specs = new Map<string, CertificateSpec>();
   let isSynced = false;
   const enqueueAll = () => {
-    // Wait for the caches to sync, because a host could otherwise appear to have no owner.
+    // Wait for the caches to sync. Until then, a hostname that belongs to another namespace could look unclaimed.
     if (!isSynced) return;
     const servingOf = createServingCheck(classes.list());
     const servedList = ingresses.list().filter((ingress) => servingOf(ingress) !== undefined);
@@ -52,8 +53,7 @@ export async function runCertificates(
       hosts.owners(),
     );
     for (const [key, { mode, namespace, secretName }] of specs) {
-      // Calling `get` starts a watch on the Secret, so that a new certificate is issued as soon as the Secret is
-      // deleted.
+      // Calling `get` starts a watch on the Secret, so that a new certificate is issued as soon as it is deleted.
       secrets.get(namespace, secretName);
       queues[mode].add(key);
     }

@@ -19,7 +19,8 @@ const requestedAddressAnnotation = "metallb.io/loadBalancerIPs";
 /** The label on the Services of TCP and UDP listeners. Such a Service is deleted when its listener is removed. */
 const managedBy = { key: "app.kubernetes.io/managed-by", value: "wherry-gateways" };
 /**
- * The annotation that lists the label and annotation keys copied from the Gateway, so that they can be removed later.
+ * The annotation that records which metadata keys were copied from the Gateway to the Service. It lets a later update
+ * remove the keys that the Gateway no longer has.
  */
 const copiedKeysAnnotation = "wherry.io/gateway-metadata";
 
@@ -48,8 +49,9 @@ function servicePort({ port, transport }: Pick<GatewayPort, "port" | "transport"
 }
 
 /**
- * Builds the LoadBalancer Service that gives a Gateway an address from the load balancer's address pool. The ingress
- * proxy listens on the Service's node ports, or forwards them to a route's backends.
+ * Builds the LoadBalancer Service that gives a Gateway an address from the load balancer's address pool. For HTTP and
+ * TLS listeners, the ingress proxy listens on the Service's node ports. TCP and UDP traffic is forwarded directly to
+ * the route's backends.
  */
 function gatewayService({ gateway, ports }: GatewayReport): Service {
   const requestedAddress = gateway.spec.addresses?.find(
@@ -70,17 +72,17 @@ function gatewayService({ gateway, ports }: GatewayReport): Service {
       type: "LoadBalancer",
       // The node that announces the address serves the clients itself, which preserves their source IPs.
       externalTrafficPolicy: "Local",
-      // TCP comes first, because nodes that run an earlier release use the first Service port that matches a listener's
-      // port number.
+      // Sort TCP before UDP, because nodes on an older Wherry release ignore the protocol and use the first port with a
+      // matching number.
       ports: [...portsByName.values()].sort((a, b) => a.port - b.port || (a.protocol < b.protocol ? -1 : 1)),
     },
   };
 }
 
 /**
- * The LoadBalancer Service for a TCP or UDP listener if there is no address pool. It competes for the port on the nodes
- * like any other LoadBalancer Service. Each listener has a separate Service, so that one rejected port does not affect
- * the others.
+ * Builds the LoadBalancer Service for a TCP or UDP listener in a cluster without an address pool. The Service competes
+ * for the port on the nodes like any other LoadBalancer Service. Each listener has a separate Service, so that one
+ * rejected port does not affect the others.
  */
 function portService(port: GatewayPort): Service {
   const name = portServiceName(port.gateway, port.port, port.transport);
@@ -169,9 +171,9 @@ export function unusedPortServices(
 }
 
 /**
- * Returns the Services that were created for `gateways` while the cluster had an address pool. These Services must be
- * deleted once the pool is gone, because they would otherwise get the nodes' addresses. A private Gateway would then be
- * exposed, and one Gateway would take a port that several Gateways share.
+ * Returns the Services that were created for `gateways` while the cluster had an address pool. Once the pool is gone,
+ * these Services must be deleted, or they would be assigned the nodes' addresses. That would expose private Gateways,
+ * and let one Gateway monopolize a shared port.
  */
 export function poolServices(
   services: readonly Observed<Service>[],

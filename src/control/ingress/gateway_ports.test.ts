@@ -65,7 +65,7 @@ test("a listener is Programmed only if its port is not already in use", () =>
       message: expect.stringContaining('namespace "first"'),
     });
 
-    // If an older Gateway adds the port later, the Gateway that already has the port keeps it.
+    // A port stays with the Gateway that got it first, even if an older Gateway later requests the same port.
     const setListeners = async (namespace: string, ...ports: string[]) => {
       await client.patch(gatewayKind, { namespace, name: "edge" }, mergePatchType, {
         spec: { listeners: listenersOf(ports) },
@@ -79,8 +79,8 @@ test("a listener is Programmed only if its port is not already in use", () =>
     expect(services.list("first")).toEqual([]);
     expect(programmedListeners("second")).toEqual(["TCP-5432", "UDP-5432", "HTTP-7000"]);
 
-    // Without a load balancer address pool, a TCP or UDP listener cannot be restricted to one address, so its port is
-    // closed.
+    // Restricting a Gateway to one address requires a load balancer address pool. This cluster has no pool, so the TCP
+    // and UDP listeners are closed.
     const spec = { addresses: [{ value: "192.0.2.1" }] };
     await client.patch(gatewayKind, { namespace: "second", name: "edge" }, mergePatchType, { spec });
     await clock.advance(3000);

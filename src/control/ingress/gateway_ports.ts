@@ -1,7 +1,7 @@
 /**
- * Determines whether clients can reach a Gateway's ports, and at which addresses. This module has no side effects. A
- * port's `nodePort` is where the ingress proxy listens on the nodes, not a Service's NodePort. It is undefined for TCP
- * and UDP ports, which a Service forwards.
+ * Determines whether clients can reach a Gateway's ports, and at which addresses. This module has no side effects. The
+ * ingress proxy serves HTTP and TLS listeners, on the port `proxyPort`. TCP and UDP listeners have no `proxyPort`,
+ * because a Service forwards their traffic.
  */
 
 import {
@@ -61,7 +61,10 @@ export class GatewayPorts {
   readonly #services: ReadonlyMap<string | undefined, Observed<Service>>;
   /** The ready nodes that run the ingress proxy. */
   readonly #proxyNodes: readonly Observed<Node>[];
-  /** The reserved host ports that are recorded on the `kubernetes` Service. See held_ports.ts. */
+  /**
+   * The host ports that Wherry reserves for itself. They are recorded in the status of the `kubernetes` Service (see
+   * held_ports.ts).
+   */
   readonly #reservedPorts: ReadonlySet<string> | undefined;
 
   constructor(view: GatewayPortsView) {
@@ -154,10 +157,13 @@ export class GatewayPorts {
     return isEverywhere ? undefined : { state: "partial", message: `the port is open only on ${addresses.join(", ")}` };
   }
 
-  /** Describes the server or Service that takes the port's traffic before it can reach the ingress proxy, if any. */
+  /**
+   * Checks whether the Wherry server or another Service has claimed the port, so that its traffic would not reach the
+   * ingress proxy. Returns a description of that owner, or undefined.
+   */
   #describePortUser({ gateway }: GatewayPort, port: string): string | undefined {
-    // Ports 80 and 443 are exempt. Agent nodes serve Ingresses there even if the API server uses one of these ports,
-    // and server nodes report the conflict themselves.
+    // A reservation of port 80 or 443 is not reported here. If the API server uses one of these ports, worker nodes can
+    // still serve it, and control plane nodes report the conflict themselves.
     if (this.#reservedPorts?.has(port) && port !== "443/TCP" && port !== "80/TCP") return "the Wherry server";
     const entries = [port, ...this.#proxyNodes.flatMap(nodeAddresses).map((address) => frontendName(address, port))];
     const portUser = this.#view.services.find((service) => {

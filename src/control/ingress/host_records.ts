@@ -12,8 +12,8 @@ import type { Observed } from "../../kinds/kind.ts";
 import { Failures } from "../failures.ts";
 
 /**
- * Tracks when to release hostnames that the owning namespace no longer uses. A new leader restarts the timers, which is
- * safe because it only delays a release.
+ * A hostname belongs to one namespace, and is released some time after that namespace stops using it. This class tracks
+ * those delays. A new leader restarts the timers, which is safe because hostnames are only released later.
  */
 export class HostReleases {
   #releaseAtMsByHost = new Map<string, number>();
@@ -29,14 +29,12 @@ export class HostReleases {
 }
 
 /**
- * Records which hostnames each namespace owns, in an annotation on the Namespace. Tries every namespace, and then
- * throws if any write failed.
- *
- * The order of the writes matters, because a node may have observed only the first few:
- * 1. Namespaces that gain no host.
- * 2. Namespaces that gain a host.
- * 3. `markerNamespace`, if it has no record yet. Its record tells the nodes that the migration from an earlier Wherry
- * release is complete, which means that all hosts shared under that release are recorded.
+ * Writes each namespace's host record, an annotation that lists the hostnames it owns. Tries every namespace, and then
+ * throws if any write failed. Nodes observe the writes one by one, so they are made in this order:
+ * 1. Namespaces that gain no hostname, so that a hostname is released before it gets a new owner.
+ * 2. Namespaces that gain a hostname.
+ * 3. `markerNamespace` (kube-system), if it has no record yet. After an upgrade from a Wherry version without host
+ *    records, this write tells the nodes that all other records are complete.
  */
 export async function writeHostRecords(
   client: Client,

@@ -1,6 +1,6 @@
 /**
- * The host ports that Ingresses and Gateways currently use. A new LoadBalancer Service that uses one of these ports
- * gets no address, because its kernel rules would take over the port's traffic.
+ * The host ports that Ingresses and Gateways currently use. If a new LoadBalancer Service requests one of these ports,
+ * it is given no address. Otherwise its forwarding rules would divert the traffic from the ingress proxy.
  */
 export class HttpPorts {
   /** Resolves when the ports have been set for the first time. */

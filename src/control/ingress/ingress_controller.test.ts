@@ -66,6 +66,7 @@ test("an Ingress lists the ready nodes' addresses until its class changes", () =
     await clock.runUntil(() => addresses() === both, 1000, "every node's address");
     await annotate("one");
     await clock.runUntil(() => addresses() === "192.0.2.1", 1000, "one address");
+    // An invalid value falls back to the default, "all".
     await annotate("every");
     await clock.runUntil(() => addresses() === both, 1000, "the default");
 

@@ -39,8 +39,8 @@ const coalesceMs = 100;
 /** A periodic resync is needed because certificates expire without a watch event. */
 const resyncMs = 3_600_000;
 /**
- * The delay before a reconcile after an EndpointSlice changes. Endpoints change often, and matter here only for the
- * warning events about routes that exceed the proxy state's size limit.
+ * The delay before a reconcile after an EndpointSlice changes. It is long because endpoints change often and rarely
+ * matter here. They affect only the warning that a route is too large for the ingress proxy's configuration.
  */
 const endpointsDelayMs = 30_000;
 
@@ -50,7 +50,10 @@ interface IngressContext extends ControlContext {
   readonly hasAddressPool?: boolean;
 }
 
-/** Creates the built-in classes, writes the status of Ingresses and Gateway API objects, and records host ownership. */
+/**
+ * Creates the built-in classes, writes the status of Ingresses and Gateway API objects, and records which namespace
+ * owns each hostname.
+ */
 export async function runIngressController(context: IngressContext, signal: AbortSignal): Promise<void> {
   const { client, informers, clock, hasAddressPool = false } = context;
   const ingresses = informers.of(ingressKind);
@@ -82,7 +85,7 @@ export async function runIngressController(context: IngressContext, signal: Abor
   let serviceErrors = new Map<string, string>();
   const events = eventRecorder(context, "ingress-controller");
   const statuses = new IngressStatusWriter(context, events);
-  /** The UIDs of the Gateway API objects that already have a warning event about the proxy state's size limit. */
+  /** The UIDs of the Gateway API objects that have already been reported as too large for the proxy's configuration. */
   let warnedUids = new Set<string>();
   let hasEnsuredClasses = false;
   let hasRoutes = false;

@@ -26,9 +26,9 @@ export function servingAddresses(nodes: readonly Observed<Node>[]): string[] {
 }
 
 /**
- * Returns the sorted names of the nodes that serve Gateways but are too old to support TCP, UDP and TLS listeners,
- * client certificates or BackendTLSPolicies. Wherry added these features when it moved to Kubernetes 1.37, so the
- * kubelet version identifies such nodes, even in development builds.
+ * Returns the sorted names of the ingress nodes that run an outdated Wherry version. These nodes lack TCP, UDP and TLS
+ * listeners, client certificates and BackendTLSPolicies. Those features arrived together with Kubernetes 1.37. The
+ * check uses the kubelet version, because that also works for development builds.
  */
 export function outdatedNodes(nodes: readonly Observed<Node>[]): string[] {
   const isOutdated = ({ status: { nodeInfo, conditions } }: Observed<Node>) =>

@@ -24,6 +24,7 @@ test(
         metadata: { namespace: "default", name: "large" },
         data: { ...pair, "tls.crt": btoa(chain) },
       });
+      // Each of the 18 Ingresses adds a 1 MB certificate, so only 16 fit within the limit of 16 MiB.
       for (let index = 10; index < 28; index++) {
         const host = `h${index}.example.com`;
         const spec = { tls: [{ hosts: [host], secretName: "large" }], rules: [{ host }] };

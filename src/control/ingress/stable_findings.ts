@@ -8,17 +8,14 @@ import type { IngressFinding } from "../../ingress/ingress_routes.ts";
 const settleMs = 5_000;
 
 /**
- * Debounces the findings (problems) of Ingresses, and reports each one once. Only the rejection of an Ingress or a host
- * is reported again periodically, because events expire and `wherry why` needs that event.
+ * Debounces the findings (problems) of Ingresses, and reports each finding once. The exception is a rejected Ingress or
+ * host, which is reported periodically. The `wherry why` command needs that event, and events expire.
  */
 export class StableFindings {
   /** When each finding is reported next. */
   readonly #dueMs = new Map<string, number>();
 
-  /**
-   * Takes the current findings. Returns those to report now (`ready`), and the time until the next one is due
-   * (`requeueAfterMs`).
-   */
+  /** Takes the current findings. Returns those to report now, and the time until the next finding is due. */
   update(
     findings: readonly IngressFinding[],
     nowMs: number,

@@ -6,7 +6,10 @@ import { testCluster } from "../cluster.test_support.ts";
 import { isPodReady } from "../pod_state.ts";
 import { runNodeLifecycleController } from "./node_lifecycle.ts";
 
-/** Disconnects a server, and measures the seconds until its pods are marked not ready. */
+/**
+ * Disconnects a server (a control plane node), and measures the seconds until its pods are marked not ready.
+ * `isUnresponsive` means that the whole host is down, not just the server process.
+ */
 const secondsUntilUnready = (isUnresponsive: boolean) =>
   simulate(1, async (sim) => {
     const cluster = testCluster(sim);

@@ -16,13 +16,13 @@ import { same } from "../same.ts";
 /** A node is considered unreachable if its Lease has not been renewed for this long. */
 const graceMs = 50_000;
 /**
- * The grace period for a server (a control plane node) that is disconnected from the other servers while its host still
- * responds. Usually the server is restarting, and its pods are still running.
+ * The grace period for a disconnected server (a control plane node) whose host still responds. This usually means that
+ * the Wherry process is restarting while its pods keep running.
  */
 const serverGraceMs = 7_000;
 /**
- * The grace period for an agent (a worker node) that is not connected to any server. It is long enough for a restart of
- * the agent, or of the server in a single-server cluster.
+ * The grace period for an agent (a worker node) that is not connected to any server. It leaves enough time for the
+ * agent, or a cluster's only server, to restart.
  */
 const agentGraceMs = 20_000;
 const agentPollMs = 5000;
@@ -101,15 +101,18 @@ export function unknownConditions(node: Observed<Node>, nowMs: number): DeepRead
  */
 export function runNodeLifecycleController(
   context: ControlContext & {
-    /** Whether the node is a server that is connected to this server. Undefined if it is not a server. */
+    /** Whether the leader has a connection to the named server. Returns undefined if the node is not a server. */
     readonly isServerReachable?: ((nodeName: string) => boolean | undefined) | undefined;
     /** Whether the node is one of the cluster's servers, connected or not. */
     readonly isMember?: ((nodeName: string) => boolean) | undefined;
-    /** Whether the node is an agent that is connected to any server. Undefined if it is not an agent. */
+    /** Whether the named agent is connected to any server. Returns undefined if the node is not an agent. */
     readonly isAgentConnected?: ((nodeName: string) => boolean | undefined) | undefined;
-    /** The name of this server, which is the leader. It needs no frequent reachability checks. */
+    /**
+     * The node name of the leader, where this controller runs. That node is exempt from the frequent reachability
+     * checks.
+     */
     readonly leaderName?: string | undefined;
-    /** Whether the host at this address neither accepts nor refuses connections. */
+    /** Whether connections to this address time out. A refused connection shows that the host is still up. */
     readonly isHostUnresponsive?: ((address: string) => Promise<boolean>) | undefined;
   },
   signal: AbortSignal,
@@ -163,6 +166,7 @@ export function runNodeLifecycleController(
     if (agentConnected ?? serverReachable) recordHeartbeat(name);
     else if (agentConnected === undefined) await pollLease(name);
     const wasServer = node.metadata.labels?.[controlPlaneLabel] !== undefined;
+    // A node is a removed server if it still has the label, but is no longer known as a server or an agent.
     if (!wasServer || context.isMember?.(name) !== false || (agentConnected ?? serverReachable) !== undefined)
       removedServers.delete(name);
     else if (!removedServers.has(name)) {

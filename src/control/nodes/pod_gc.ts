@@ -11,6 +11,10 @@ import { isPodTerminal, type ObservedPod } from "../pod_state.ts";
 const intervalMs = 20_000;
 /** How long a Node must be absent before its pods are deleted. The delay allows the node to register again. */
 const quarantineMs = 40_000;
+/**
+ * The age at which an image pull pod counts as abandoned. "Active" means that it is still pulling. See
+ * `isAbandonedPull`.
+ */
 const [idlePullPodTtlMs, activePullPodTtlMs] = [40_000, 20 * 60_000];
 const maxTerminated = 12_500;
 const outOfServiceTaint = "node.kubernetes.io/out-of-service";
@@ -18,7 +22,7 @@ const nodeGoneCause: DisruptionCause = { reason: "DeletionByPodGC", message: "Po
 
 export interface PodGarbage {
   readonly pod: ObservedPod;
-  /** The pod's node no longer exists, so the pod is marked as disrupted. */
+  /** True if the pod's node no longer exists. The pod then gets a DisruptionTarget condition before it is deleted. */
   readonly isNodeGone: boolean;
 }
 

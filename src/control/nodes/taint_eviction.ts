@@ -11,8 +11,8 @@ import { disruptPod } from "../disruption/disrupt_pod.ts";
 import { isPodActive, isPodTerminal, type ObservedPod } from "../pod_state.ts";
 
 /**
- * The taints that mark a node as lost. If no node at all is ready, these taints do not evict pods, because the fault is
- * then probably not in the nodes.
+ * The taints that mark a node as lost. They do not evict pods while every node is unready, because that points to a
+ * control plane or network failure.
  */
 const nodeLostTaintKeys: ReadonlySet<string> = new Set([
   "node.kubernetes.io/unreachable",
@@ -31,8 +31,8 @@ function toleratedMs(pod: ObservedPod, taint: DeepReadonly<Taint>): number | und
 }
 
 /**
- * Evicts pods that do not tolerate their node's NoExecute taints, or whose toleration has expired. The time is measured
- * from when this controller first saw both the taint and the pod, so it starts again after a restart.
+ * Evicts pods that do not tolerate their node's NoExecute taints, or whose toleration has expired. The toleration
+ * period starts when this controller has seen both the taint and the pod, so a controller restart resets it.
  */
 export function runTaintEvictionController(context: ControlContext, signal: AbortSignal): Promise<void> {
   const { informers, clock } = context;

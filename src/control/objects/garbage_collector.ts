@@ -157,8 +157,9 @@ export function runGarbageCollector(
     for (const { uid, apiVersion, kind: kindName, name } of object.metadata.ownerReferences ?? []) {
       const location = locations.get(uid);
       const kind = location?.kind ?? context.kinds.byKind(apiVersion, kindName);
-      // Keep the object if the owner cannot be resolved: its kind is not served now but may be later, or a
-      // cluster-scoped object refers to a namespaced owner.
+      // Keep the object if its owner cannot be looked up. This happens in two cases:
+      // - The owner's kind is not served at the moment.
+      // - A cluster-scoped object refers to a namespaced owner.
       if (kind === undefined || (kind.namespaced && object.metadata.namespace === undefined)) {
         states.set(uid, "solid");
         continue;
@@ -205,8 +206,8 @@ export function runGarbageCollector(
   };
 
   /**
-   * Removes the owner's references from its dependents. The dependents are listed from the API, because the cache may
-   * be stale. A missed dependent would keep its reference and be deleted later.
+   * Removes this owner from the ownerReferences of its dependents. The dependents are listed from the API, because the
+   * cache may be stale. A missed dependent would keep its reference and be deleted later.
    */
   const orphanDependents = async (kind: AnyKind, owner: AnyObserved) => {
     const { uid, namespace } = owner.metadata;

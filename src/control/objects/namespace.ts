@@ -126,7 +126,8 @@ export function runNamespaceController(
     if (namespace?.metadata.deletionTimestamp === undefined) return;
     if (!namespace.spec.finalizers?.includes(finalizer)) return;
     const kinds = context.kinds.kinds.filter((kind) => kind.namespaced && isStoredVersion(kind) && canBeEmptied(kind));
-    // If the namespace has conditions, an earlier pass has already deleted objects, so it is too late to save them.
+    // Save the objects for `wherry undelete` before deleting any. Skip this if the namespace has status conditions,
+    // because they show that an earlier reconcile has already started deleting.
     if (!uidsSavedForUndelete.has(namespace.metadata.uid) && !namespace.status.conditions?.length) {
       await context.deletions?.saveNamespace(namespace, kinds);
       uidsSavedForUndelete.add(namespace.metadata.uid);

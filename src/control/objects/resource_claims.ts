@@ -35,8 +35,8 @@ export function runResourceClaims(context: ControlContext, signal: AbortSignal):
   });
 
   /**
-   * Creates the claim if needed, and returns its name. An earlier attempt may have created the claim without recording
-   * it in the pod's status.
+   * Returns the claim's name, and creates the claim if needed. Looks for an existing claim first, because an earlier
+   * attempt may have failed before it updated the pod's status.
    */
   const ensureClaim = async (pod: ObservedPod, name: string, template: string) => {
     const { namespace = "", uid } = pod.metadata;
@@ -64,8 +64,8 @@ export function runResourceClaims(context: ControlContext, signal: AbortSignal):
       const resourceClaimName = await ensureClaim(pod, name, template).catch((error: unknown) => {
         const message = `PodResourceClaim ${name}: ${describeError(error)}`;
         events.report(pod, "Warning", "FailedResourceClaimCreation", message);
-        // Wrap the error, because the controller does not retry a NotFound error. A retry is needed, because the
-        // template may be created later.
+        // Throw a plain Error to force a retry, because the template may be created later. `runController` would not
+        // retry the original NotFound error.
         throw new Error(message);
       });
       resourceClaimStatuses.push({ name, resourceClaimName });

@@ -17,10 +17,9 @@ const recountIntervalMs = 300_000;
 const recountDelayMs = 1000;
 
 /**
- * Recounts a quota's usage when the quota is created or changed. Between recounts, the API server updates `status.used`
- * with each write. If an object is created or deleted during a recount, the recount's status update fails with a
- * conflict, and the recount is repeated. This controller also releases the usage of terminating pods whose grace period
- * has expired.
+ * Recounts a quota's usage when the quota is created or changed. In between, the API server updates `status.used` with
+ * each write. If such a write happens during a recount, this controller gets a conflict and counts again. This
+ * controller also releases the usage of terminating pods whose grace period has expired.
  */
 export function runResourceQuotaController(
   context: ControlContext & { readonly kinds: KindRegistry },
@@ -43,15 +42,15 @@ export function runResourceQuotaController(
       if (pod.metadata.deletionTimestamp !== old.metadata.deletionTimestamp)
         recountAfter(pod, quotaReleaseTimeMs(pod) - clock.now());
     },
-    // The API server does not subtract the usage of a pod that is deleted after its grace period, because a recount may
-    // already have excluded the pod. Recount in case none has.
+    // Recount after a deletion, because the API server does not always subtract the pod's usage. It skips a pod whose
+    // grace period has expired, since this controller may have released that usage already.
     delete: (pod) => recountAfter(pod, recountDelayMs),
   });
 
   const reconcile: ControllerOptions["reconcile"] = async (key) => {
     const [namespace = "", name = ""] = key.split("/");
-    // Read the quota before the objects. A write in between changes the quota, so the update below fails with a
-    // conflict.
+    // Read the quota before listing the objects. Any later change in usage then makes the status update below fail with
+    // a conflict, so a stale count is never stored.
     const quota = await client.get(resourceQuotaKind, { namespace, name });
     const objects: (readonly [ResourceName, CountedObject & Observed<object>])[] = [];
     let nextRecountMs = recountIntervalMs;

@@ -48,7 +48,8 @@ export class ClaimsToBind {
           if (claim?.metadata.uid !== uid) return fail(`persistentvolumeclaim "${name}" not found`);
           if (hasAnnotation(claim, volumeAnnotations.bindCompleted)) continue;
           isDone = false;
-          // Compare versions, because a cached claim from before the scheduler's write also lacks the annotation.
+          // A missing selected-node annotation means failure only if the cached claim is newer than the scheduler's
+          // write. An older version never had the annotation.
           const hadSelectedNode =
             hasAnnotation(writtenClaim, volumeAnnotations.selectedNode) && isNewer(claim, writtenClaim);
           if (hadSelectedNode && !hasAnnotation(claim, volumeAnnotations.selectedNode))

@@ -9,7 +9,7 @@ import { type NodeView, nodeView, withoutPods, withPod } from "./node_view.ts";
  */
 export class ClusterState {
   readonly #views = new Map<string, NodeView>();
-  /** The version of each pod that was counted, and its node, keyed by pod UID. */
+  /** Each tracked pod and its node, keyed by pod UID. `pod` is the exact object that was added to the node's view. */
   readonly #placements = new Map<string, { readonly pod: ObservedPod; readonly nodeName: string }>();
   /** The sorted node names. Undefined if the cache must be rebuilt. */
   #sortedNames: readonly string[] | undefined;

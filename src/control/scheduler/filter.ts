@@ -20,7 +20,8 @@ export type FilterResult =
   | { readonly feasibleNodes?: undefined; readonly rejection: Unschedulable };
 
 /**
- * The pods that have preempted other pods and are waiting for them to terminate, keyed by their nominated node's name.
+ * The nominated pods, by node name. A pod is nominated to a node while it waits for its preemption victims there to
+ * terminate.
  */
 export type NominatedPods = ReadonlyMap<string, readonly ObservedPod[]>;
 

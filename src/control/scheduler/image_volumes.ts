@@ -10,9 +10,9 @@ import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
 import type { PluginHost, SchedulerPlugin } from "./plugin.ts";
 
 /**
- * Creates a plugin that returns a Docker Compose service's pod to the node that has the data of its previous pod, if
- * there is such a node. Here, "image volumes" are the volumes for the paths that a Dockerfile declares with VOLUME, not
- * Kubernetes' `image` volumes.
+ * Creates a plugin that keeps a Docker Compose service with its data. If an earlier pod of the service left image
+ * volumes on a node, the new pod must run on that node. Here, "image volumes" are the volumes for a Dockerfile's VOLUME
+ * paths, not Kubernetes' `image` volumes.
  */
 export function composeImageVolumes(host: PluginHost): SchedulerPlugin {
   const volumes = host.informers.of(persistentVolumeKind);

@@ -41,8 +41,8 @@ export function toleratesTaints({ spec }: ObservedPod, node: ObservedNode): bool
 }
 
 /**
- * The nodes that the pod's affinity restricts it to by name, as for a DaemonSet pod. Undefined if it has no such
- * restriction.
+ * Returns the node names that the pod's required affinity allows, or undefined if the affinity does not select by name.
+ * DaemonSet pods select their node this way.
  */
 function allowedNodeNames({ spec }: ObservedPod): ReadonlySet<string> | undefined {
   const terms = spec.affinity?.nodeAffinity?.requiredDuringSchedulingIgnoredDuringExecution?.nodeSelectorTerms ?? [];

@@ -13,7 +13,7 @@ export interface EquivalentPods {
 export interface NodeView {
   readonly node: Observed<Node>;
   readonly pods: readonly ObservedPod[];
-  /** The same pods, grouped by equivalence key. The keys are comparable across nodes. */
+  /** The same pods, grouped by `equivalenceKeyOf`. Equivalent pods have the same key on every node. */
   readonly equivalentPods: ReadonlyMap<string, EquivalentPods>;
   /** The number of pods that have pod affinity or anti-affinity. */
   readonly podsWithAffinity: number;
@@ -52,8 +52,8 @@ export function withoutPods(view: NodeView, shouldRemove: (pod: ObservedPod) => 
 }
 
 /**
- * Returns a view with the given pods and updated totals. `sign` is 1 if the pods in `difference` were added, and -1 if
- * they were removed.
+ * Returns a view with the given pods and updated totals. `sign` is 1 if `changedPods` were added, and -1 if they were
+ * removed.
  */
 function changedView(
   view: NodeView,

@@ -39,7 +39,7 @@ export class Nominations {
     return views.map((view) => (nominated.get(view.node.metadata.name) ?? []).reduce(withPod, view));
   }
 
-  /** The lower-priority pods that are nominated to the same node. */
+  /** Returns the pods that are nominated to `nodeName` and have a lower priority than `pod`. */
   outrankedBy(pod: ObservedPod, nodeName: string): ObservedPod[] {
     return [...this.#byUid.values()]
       .filter((nomination) => nomination.nodeName === nodeName && priorityOf(nomination.pod) < priorityOf(pod))

@@ -53,7 +53,7 @@ export function schedulingActions(context: ControlContext, signal: AbortSignal) 
     }
   };
 
-  /** Records on the pod why it is unschedulable, and its nominated node. */
+  /** Writes the reason why the pod is unschedulable, and its nominated node, to the pod's status. */
   const reportUnschedulable = async (
     pod: ObservedPod,
     message: string,

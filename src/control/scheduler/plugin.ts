@@ -23,24 +23,24 @@ export type ClusterChange =
   | { readonly what: "pod"; readonly before: ObservedPod | undefined; readonly after: ObservedPod | undefined };
 
 /**
- * A scheduling constraint, and any work that is needed before a pod is bound. A plugin may assume:
- * - Pods are scheduled one at a time. `prepare` is called first, then its check for some of the nodes, then `reserve`
- * for the chosen node.
- * - Preemption also calls `prepare`, on simulated nodes with pods removed, so it must have no side effects.
+ * A scheduling constraint, and any work that is needed before a pod is bound.
+ * - Pods are scheduled one at a time. The scheduler calls `prepare`, runs the returned check on the nodes, and then
+ *   calls `reserve` for the chosen node.
+ * - `prepare` must have no side effects, because preemption also calls it with simulated nodes.
  */
 export interface SchedulerPlugin {
   /** The plugin's name in Kubernetes, such as "VolumeBinding". */
   readonly name: string;
   /**
    * Called once per attempt, like Kubernetes' PreFilter. Returns the check for each node, or undefined if the plugin
-   * does not apply to this pod. Returning a message rejects all nodes; it appears in the pod's condition after "0/3
-   * nodes are available: ".
+   * does not apply to this pod. Returning a `rejection` rejects all nodes. Its text appears in the pod's condition
+   * after "0/3 nodes are available: ".
    */
   prepare(pod: ObservedPod, nodes: readonly NodeView[]): NodeCheck | { readonly rejection: string } | undefined;
   /**
-   * Whether the change may make a pod that this plugin rejected schedulable (a queueing hint). A false positive costs
-   * one attempt, but a false negative leaves the pod pending for five minutes. By default, every node change and every
-   * pod removal may help. For changes of other objects, call `PluginHost.retry`.
+   * A queueing hint for a pod that this plugin rejected: whether the pod might fit after this change. A false positive
+   * costs one attempt, but a false negative leaves the pod pending for five minutes. Without this method, the pod is
+   * retried after every node change and every pod removal. To react to other kinds of objects, call `PluginHost.retry`.
    */
   mayHelp?(pod: ObservedPod, change: ClusterChange): boolean;
   /**

@@ -30,7 +30,10 @@ function aPod(
   };
 }
 
-/** Schedules a pod onto nodes a and b (zone east) and c (zone west), which already run the given pods. */
+/**
+ * Schedules a pod onto nodes a and b (zone east) and c (zone west), which already run the given pods. Returns the
+ * chosen node's name, or the unschedulable message.
+ */
 function scheduleOrExplain(
   pod: Observed<Pod>,
   existing: Partial<Record<string, Observed<Pod>[]>>,
@@ -165,7 +168,7 @@ test("topology spread keeps the difference between domains within maxSkew", () =
   const softSpreadPod = pod({ whenUnsatisfiable: "ScheduleAnyway" });
   expect(scheduleOrExplain(softSpreadPod, { ...eastPods, c: [aPod("z", {}), aPod("w", {}), aPod("v", {})] })).toBe("c");
   expect(scheduleOrExplain(softSpreadPod, eastPods, { c: { unschedulable: true } })).toBe("a");
-  // The node selector excludes zone west, so it counts only with nodeAffinityPolicy Ignore.
+  // The node selector excludes zone west, so that zone counts towards the skew only with nodeAffinityPolicy Ignore.
   const eastSelector = { nodeSelector: { zone: "east" } };
   expect(scheduleOrExplain(pod({}, eastSelector), eastPods)).toBe("a");
   expect(scheduleOrExplain(pod({ nodeAffinityPolicy: "Ignore" }, eastSelector), eastPods)).toStartWith("0/3");

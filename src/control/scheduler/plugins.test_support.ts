@@ -16,7 +16,8 @@ export interface SchedulingDecision {
 }
 
 /**
- * Returns the scheduler's decision for the pod. Runs only the plugins that need no objects other than pods and nodes.
+ * Returns the scheduler's decision for the pod. Skips the plugins that need more than pods and nodes, such as the
+ * volume plugins.
  */
 export function chooseNode(
   pod: ObservedPod,

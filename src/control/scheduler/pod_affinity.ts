@@ -60,7 +60,8 @@ export function podAffinityRule(labelsOf: NamespaceLabels): SchedulerPlugin {
         antiAffinityTerms(other).filter((term) => matches(term, other, pod)),
       );
       if (affinity.length === 0 && antiAffinityDomains.isEmpty && existingAntiAffinityDomains.isEmpty) return undefined;
-      // The first pod of a group with affinity to itself has no match yet, and may go anywhere.
+      // If no existing pod matches the affinity but this pod matches it, allow any domain. Otherwise the first pod of a
+      // co-located group could never be scheduled.
       const isFirstOfGroup = affinityDomains.isEmpty && affinity.every((term) => matches(term, pod, pod));
       return (view) => {
         if (affinity.some(({ topologyKey }) => domainOf(view, topologyKey) === undefined)) return affinityFailure;
@@ -71,7 +72,7 @@ export function podAffinityRule(labelsOf: NamespaceLabels): SchedulerPlugin {
     },
     mayHelp(pod, change) {
       const terms = [...affinityTerms(pod), ...antiAffinityTerms(pod)];
-      // Any new node may help a pod that was rejected because of existing pods' anti-affinity.
+      // Always retry for a new node, because the pod may have been rejected only by other pods' anti-affinity.
       if (change.what === "node")
         return change.before === undefined || terms.some(({ topologyKey }) => changesDomain(change, topologyKey));
       const { before, after } = change;
@@ -142,7 +143,10 @@ function groupsOn(nodes: readonly NodeView[]): ReadonlyMap<string, PodGroup> {
   return groups;
 }
 
-/** Evaluates each group of equivalent pods once, and reports the results for every node that has such pods. */
+/**
+ * Calls `evaluate` once for each group of equivalent pods. Then calls `report` with each result, once for each node
+ * that runs pods of the group.
+ */
 function forEachGroup<T>(
   nodes: readonly NodeView[],
   evaluate: (other: ObservedPod) => readonly T[],

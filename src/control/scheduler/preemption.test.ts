@@ -13,7 +13,7 @@ const identity = (name: string) => ({
   creationTimestamp: "2026-01-01T00:00:00Z",
 });
 
-/** A pod that requests `cpu` of a node's 4 CPUs. */
+/** Builds a pod that requests `cpu` CPUs. Each node in these tests has 4. */
 function aPod(
   name: string,
   priority: number,

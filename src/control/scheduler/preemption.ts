@@ -85,8 +85,8 @@ function isTerminatingVictimOf(pod: ObservedPod): (other: ObservedPod) => boolea
 
 /**
  * Selects the victims on one node. Simulates removing all lower-priority pods, then adds back each pod that still
- * leaves room for the preemptor. Pods that a disruption budget protects are added back first, and each group is tried
- * in order of priority.
+ * leaves room for the preemptor. Pods that a disruption budget protects are tried first, then the rest, both from
+ * highest to lowest priority.
  */
 function candidateOn(
   view: NodeView,
@@ -154,7 +154,8 @@ function splitByBudget(pods: readonly ObservedPod[], budgets: PreemptionContext[
 /** Whether `a` is less disruptive than `b`. False on a tie, so that the earlier candidate wins. */
 function isLessDisruptive(a: Candidate, b: Candidate): boolean {
   const [topVictimA, topVictimB] = [a.victims[0], b.victims[0]];
-  // The offset keeps each term non-negative, so that a victim with a negative priority cannot lower the sum.
+  // Add 2^31 to make every priority non-negative. Otherwise an extra victim with a negative priority would lower the
+  // sum.
   const prioritySum = ({ victims }: Candidate) => victims.reduce((total, pod) => total + priorityOf(pod) + 2 ** 31, 0);
   const earliestStartTime = ({ victims }: Candidate) => {
     const first = victims[0];

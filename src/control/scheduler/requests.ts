@@ -77,7 +77,7 @@ function requestsOf({ resources }: Pick<DeepReadonly<Container>, "resources">): 
   return amountsOf({ ...resources?.limits, ...resources?.requests });
 }
 
-/** The requests that scoring assumes for a pod without any, so that such pods are spread too. */
+/** The default requests for scoring. Without them, pods that request nothing would not be spread across nodes. */
 const defaultRequests: Amounts = new Map([
   ["cpu", 100],
   ["memory", 200 * 1024 * 1024],

@@ -4,8 +4,8 @@ const reason =
   "cannot allocate all claims, because Wherry has no dynamic resource allocation; use a device plugin instead";
 
 /**
- * Rejects every pod that has a ResourceClaim. Wherry never allocates these claims, so the pod stays Pending instead of
- * occupying a node.
+ * Rejects every pod that has a ResourceClaim, because Wherry never allocates such claims. The pod stays Pending,
+ * instead of taking up space on a node where it could not start.
  */
 export const resourceClaims: SchedulerPlugin = {
   name: "DynamicResources",

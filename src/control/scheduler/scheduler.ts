@@ -76,6 +76,7 @@ export async function runScheduler(context: ControlContext, signal: AbortSignal)
     queue.wake((key, rejectedBy) => {
       const pod = pods.byKey(key);
       if (pod === undefined) return false;
+      // An empty `rejectedBy` means that the cluster had no nodes.
       if (rejectedBy.size === 0) return change.what === "node";
       return plugins.some((plugin) => rejectedBy.has(plugin.name) && mayHelp(plugin, pod, change));
     }, change.what === "node");
@@ -145,7 +146,8 @@ export async function runScheduler(context: ControlContext, signal: AbortSignal)
       return reservation ? [{ pluginName: plugin.name, reservation }] : [];
     });
     if (await actions.bind(pod, nodeName, reservations)) return;
-    // If the binding succeeded despite the error, the informer reports it.
+    // If the pod is no longer assumed, the informer has seen it bound or deleted despite the error. There is then
+    // nothing to undo.
     if (!assumed.delete(uid)) return;
     state.removePod(uid);
     onClusterChange({ what: "pod", before: pod, after: undefined });

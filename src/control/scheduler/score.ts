@@ -43,8 +43,8 @@ export function bestNode(
 }
 
 /**
- * Scores 0 to 200 by the CPU and memory that would remain free, and by how balanced the two are (Kubernetes'
- * LeastAllocated and BalancedAllocation).
+ * Scores a node from 0 to 200. Half of the score is for the CPU and memory that would remain free (Kubernetes'
+ * LeastAllocated). The other half is for using both evenly (BalancedAllocation).
  */
 function resourceScore(pod: ObservedPod, { allocatable, scoringRequests }: NodeView): number {
   const usedFraction = (name: string) => {

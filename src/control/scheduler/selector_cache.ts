@@ -4,7 +4,7 @@ import type { DeepReadonly } from "../../kinds/schema.ts";
 
 type Labels = Readonly<Record<string, string>> | undefined;
 
-/** Caches parsed selectors, because every selector is tested against every pod for each new pod. */
+/** Caches parsed selectors, because scheduling one pod matches the same selectors against all existing pods. */
 const requirementsCache = new WeakMap<DeepReadonly<LabelSelector>, LabelRequirements>();
 
 /** Like `matchesSelector`, but cached. The selector must be immutable, as in an informer's objects. */

@@ -8,7 +8,9 @@ import type { StorageClass } from "../../kinds/storage/storage_class.ts";
 import { type Claim, requestOf } from "../storage/volume_match.ts";
 import type { NodeView } from "./node_view.ts";
 
-/** The free capacity that CSI drivers report, if their CSIDriver sets `storageCapacity`. */
+/**
+ * Tracks the free capacity that CSI drivers report. A driver reports it only if its CSIDriver sets `storageCapacity`.
+ */
 export class StorageCapacity {
   readonly #informers: Informers;
 

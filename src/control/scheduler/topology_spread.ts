@@ -98,6 +98,7 @@ function countDomains(
     if (nodeAffinityPolicy === "Honor" && !matchesNodeSelection(pod.spec, view.node)) continue;
     if (nodeTaintsPolicy === "Honor" && !toleratesTaints(pod, view.node)) continue;
     let count = counts.get(domain) ?? 0;
+    // `equivalentPods` groups the node's pods that match the same selectors, so only one sample per group is tested.
     for (const [key, others] of view.equivalentPods) {
       let isMatch = isMatchByKey.get(key);
       if (isMatch === undefined) {

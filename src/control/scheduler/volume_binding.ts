@@ -45,8 +45,8 @@ export function volumeBinding(host: PluginHost): SchedulerPlugin {
   const claimsToBind = new ClaimsToBind({ claims, clock });
   const capacity = new StorageCapacity(informers, () => host.retry(usesClaims));
   /**
-   * Maps the name of each volume that is reserved for an assumed pod to that pod's UID. The caches do not show these
-   * bindings yet.
+   * Maps each reserved volume's name to the UID of the pod that reserved it. A volume is reserved while its binding is
+   * in progress, because the informer caches do not show that binding yet.
    */
   const reservedVolumes = new Map<string, string>();
   /** The pod that was last passed to `prepare`, with a function that returns its plan for a node. Used by `reserve`. */
@@ -68,8 +68,9 @@ export function volumeBinding(host: PluginHost): SchedulerPlugin {
       if (isRelocating(old) && !isRelocating(volume)) host.retry(usesClaims);
       const recordOf = ({ metadata }: StoredVolume) => metadata.annotations?.[replicaAnnotation];
       if (volume.status.phase === old.status.phase && recordOf(volume) === recordOf(old)) return;
-      // Skip the back-off when a replicated volume becomes usable again. The pod was rejected at each step of the
-      // failover, so its back-off has grown and would prolong the outage.
+      // Skip the scheduling back-off when a replicated volume becomes usable after a failover to another node. Pods
+      // that use the volume failed to schedule at each step of the failover, so their back-off has grown and would
+      // prolong the outage.
       host.retry(usesClaims, { skipBackoff: isReplicaUsable(volume) && !isReplicaUsable(old) });
     },
   });
@@ -164,7 +165,8 @@ export function volumeBinding(host: PluginHost): SchedulerPlugin {
         await Promise.all(plan.bind.map(({ claim, volume }) => preBindVolume(volume, claim)));
         const plannedClaims = [...plan.bind.map(({ claim }) => claim), ...claimsToProvision];
         await claimsToBind.waitUntilBound(plannedClaims, signal);
-        // A claim may have been bound to another volume, or provisioned on another node.
+        // Check the node affinity again, because a claim may have been bound to a different volume than planned, or
+        // provisioned on another node.
         await Promise.all(plannedClaims.map((claim) => checkNodeAffinity(claim, nodeName)));
         release();
       },
@@ -210,6 +212,7 @@ function whyReplicaIsUnusable(volume: StoredVolume, node: Observed<Node>): strin
   return isReplicated(volume) ? whyNotMountable(replicaRecordOf(volume), node.metadata.name) : undefined;
 }
 
+/** Whether a replicated volume can be mounted on its holder, the node that serves it. */
 function isReplicaUsable(volume: StoredVolume): boolean {
   const record = replicaRecordOf(volume);
   return record !== undefined && whyNotMountable(record, record.holder) === undefined;

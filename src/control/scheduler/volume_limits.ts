@@ -11,9 +11,9 @@ import { classOf } from "../storage/volume_match.ts";
 import type { PluginHost, SchedulerPlugin } from "./plugin.ts";
 
 /**
- * Enforces a CSI driver's limit of volumes per node (`allocatable` in CSINode). Both attached volumes and the volumes
- * of the node's pods count. Also excludes nodes without the driver, if its CSIDriver sets
- * `preventPodSchedulingIfMissing`.
+ * Enforces a CSI driver's limit of volumes per node (`allocatable` in CSINode). A volume counts towards the limit if it
+ * is attached to the node or used by one of the node's pods. Also excludes nodes without the driver, if its CSIDriver
+ * sets `preventPodSchedulingIfMissing`.
  */
 export function volumeLimits({ informers, retry }: PluginHost): SchedulerPlugin {
   const claims = informers.of(persistentVolumeClaimKind);
@@ -28,8 +28,8 @@ export function volumeLimits({ informers, retry }: PluginHost): SchedulerPlugin 
   attachments.on({ delete: () => retry(usesClaims) });
 
   /**
-   * Maps each of the pod's volumes to its driver. Includes volumes that are not provisioned yet. A volume that several
-   * pods share has a single entry.
+   * Adds the pod's volumes to `driverByVolume`, including those that are not provisioned yet, and returns the map. A
+   * volume that several pods share gets a single entry.
    */
   const volumesOf = (pod: ObservedPod, driverByVolume = new Map<string, string>()) => {
     const { namespace } = pod.metadata;

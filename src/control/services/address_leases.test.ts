@@ -8,9 +8,15 @@ import { testCluster } from "../cluster.test_support.ts";
 import { type AddressLeasesView, planAddressLeases, runAddressLeases } from "./address_leases.ts";
 import { AddressPool } from "./load_balancer_pool.ts";
 
+/** Returns load balancer addresses that any node may announce. */
 const unrestrictedAddresses = (...addresses: string[]) => new Map(addresses.map((address) => [address, undefined]));
+/** Returns one node for each letter of `names`. */
 const nodesNamed = (names: string, ...networks: string[]) =>
   [...names].map((name) => ({ name, networks: networks.length === 0 ? undefined : networks }));
+/**
+ * Returns one line per address: "ADDRESS HOLDER STANDBY". The holder announces the address, and the standby takes over
+ * if the holder fails.
+ */
 const plan = (view: Partial<AddressLeasesView>) =>
   planAddressLeases({ addresses: new Map(), nodes: nodesNamed("abc"), currentLeases: [], ...view }).map(
     ({ address, holder, standby }) => `${address} ${holder} ${standby ?? "-"}`,

@@ -31,10 +31,10 @@ export interface AddressLeasesView {
 }
 
 /**
- * Chooses the node that announces each address, and a standby node. The current holder is preferred while it is
- * eligible, then the current standby, then the node with the fewest addresses. If there are no live nodes, no lease is
- * returned. If an address's Services have no pods on any node, the address is still announced, so that connections are
- * refused instead of timing out.
+ * Chooses a holder (the node that announces the address) and a standby node for each load balancer address. The current
+ * holder is preferred while it is eligible, then the current standby, then the node with the fewest addresses. If there
+ * are no live nodes, no lease is returned. If an address's Services have no pods on any node, the address is still
+ * announced, so that connections are refused instead of timing out.
  */
 export function planAddressLeases({ addresses, nodes, currentLeases }: AddressLeasesView): AddressLease[] {
   const before = new Map(currentLeases.map((assignment) => [assignment.address, assignment]));
@@ -77,9 +77,12 @@ const nodeGracePeriodMs = 2000;
 /** Maintains the Leases that record which node announces each pool address. */
 export async function runAddressLeases(
   context: ControlContext & {
-    /** If undefined, the Leases of an earlier pool are deleted. */
+    /** The load balancer address pool. Without a pool, any leftover Leases are deleted. */
     readonly pool: AddressPool | undefined;
-    /** Whether the node, if it is a server, is connected to this server. See node_lifecycle.ts. */
+    /**
+     * Whether the node is connected to this server. Returns undefined if that is not tracked for the node. See
+     * node_lifecycle.ts.
+     */
     readonly isServerReachable?: ((nodeName: string) => boolean | undefined) | undefined;
   },
   signal: AbortSignal,
@@ -104,7 +107,10 @@ export async function runAddressLeases(
     return nowMs - (lastSeenMs.get(name) ?? 0) < nodeGracePeriodMs;
   };
 
-  /** Maps each pool address to the nodes that may announce it. A shared address must suit all of its Services. */
+  /**
+   * Maps each pool address to the nodes that may announce it. If Services share an address, a node must be eligible for
+   * all of them.
+   */
   const assignedAddresses = () => {
     const found = new Map<string, ReadonlySet<string> | undefined>();
     for (const service of services.list())

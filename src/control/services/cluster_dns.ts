@@ -55,8 +55,8 @@ function dnsEndpoints(service: ObservedService, nodes: readonly Observed<Node>[]
 
 /**
  * Maintains the Service kube-system/kube-dns and its Endpoints, which point to the DNS server built into every node. If
- * that Service has a selector, or another Service has the DNS address, the user runs a separate DNS server and this
- * controller does nothing.
+ * that Service has a selector, or another Service has the DNS address, this controller assumes that the user runs a
+ * separate DNS server, and does nothing.
  */
 export function runClusterDnsController(
   context: ControlContext & { readonly clusterDns: string },

@@ -82,6 +82,7 @@ export function arrangeEndpoints(
       }
     }
     const hasEndpoints = reusedSlices.some(({ endpoints }) => endpoints.length > 0);
+    // A group without endpoints keeps one empty slice as a placeholder.
     let needsPlaceholder = !hasEndpoints && group.endpoints.size === 0;
     for (const { slice, endpoints } of reusedSlices) {
       if (endpoints.length === 0 && !needsPlaceholder) {
@@ -112,6 +113,7 @@ export function arrangeEndpoints(
 function groupsOf({ service, pods, node }: EndpointSliceView): EndpointGroup[] {
   const groups: EndpointGroup[] = [];
   const isServing = (pod: ObservedPod) => isPodReady(pod) && pod.metadata.deletionTimestamp === undefined;
+  // With a Wherry annotation, a Service falls back to its running but unready pods while no pod is ready.
   const usesUnreadyPods = servesUnready(service) && !pods.some(isServing);
   for (const ipFamilyName of service.spec.ipFamilies ?? ["IPv4"]) {
     const family = ipFamilyName === "IPv6" ? "IPv6" : "IPv4";

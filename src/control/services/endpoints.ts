@@ -124,7 +124,8 @@ export function runEndpointsController(context: ControlContext, signal: AbortSig
       try {
         await client.create(endpointsKind, desired);
       } catch (error) {
-        // The cache is stale. The pending watch event triggers another reconcile.
+        // Ignore AlreadyExists, which means that the cache is stale. The pending watch event triggers another
+        // reconcile.
         if (!isAlreadyExists(error)) throw error;
       }
       return;

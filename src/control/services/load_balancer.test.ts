@@ -116,6 +116,8 @@ test("a Service cannot switch to a port that the host already uses", () =>
     );
     const { client, clock, informers } = cluster;
     const services = informers.of(serviceKind);
+    // Sets the Service's port and the ports that host processes use. Returns the Service's failure reason, or else its
+    // address.
     const stateAfter = async (port: number, hostPorts: string[]) => {
       const annotations = reportAnnotations({ ports: hostPorts, networks: [] });
       await client.patch(nodeKind, { name: "a" }, mergePatch, { metadata: { annotations } });

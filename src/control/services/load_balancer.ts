@@ -23,7 +23,7 @@ import { addressesOf } from "./port_owners.ts";
 import { planPorts, type ServicePlan } from "./port_plan.ts";
 
 export interface LoadBalancerOptions {
-  /** Without a pool, Services get the nodes' addresses. */
+  /** The addresses to assign to Services. Without a pool, Services get the nodes' addresses. */
   readonly pool?: AddressPool | undefined;
   /** The TCP ports on which every server listens. */
   readonly serverPorts: readonly number[];
@@ -46,8 +46,8 @@ const managedConditionTypes = [addressAssignedCondition, heldPortsCondition, por
 /** The maximum number of conflicts to list in a message, because a Service can have thousands of ports. */
 const maxReportedConflicts = 3;
 /**
- * How often to check external IPs against the peer addresses. Servers and witnesses join and change address without a
- * watch event.
+ * How often to check whether a Service's external IP conflicts with a Raft peer's address. This needs polling, because
+ * no watch event reports changes to the peers.
  */
 const peerCheckMs = 30_000;
 
@@ -61,8 +61,8 @@ function desiredStatus(plan: ServicePlan, nowMs: number): ServiceStatus | undefi
   const { service, addresses, problem, heldPorts } = plan;
   const { status, metadata } = service;
   const conflict = conflictMessage(plan);
-  // The PortsHeld condition records the ports that nodes may forward to the Service. A load balancer with addresses
-  // gets the condition even if it holds no ports. The empty list tells nodes to forward none of its ports.
+  // The PortsHeld condition lists the ports that the Service "holds", meaning that nodes may forward them to it. A load
+  // balancer with addresses gets the condition even if the list is empty, which tells nodes to forward nothing.
   const needsPortsHeldCondition = heldPorts.size > 0 || addresses.length > 0 || isApiService(service);
   const desired = [
     ...(problem ? [{ type: addressAssignedCondition, status: "False", ...problem }] : []),
@@ -135,7 +135,8 @@ export function runLoadBalancerController(context: LoadBalancerContext, signal: 
     for (const plan of plans) {
       const status = desiredStatus(plan, clock.now());
       // Write the PortsHeld condition of the Service default/kubernetes last, because it signals to the nodes that the
-      // conditions of all other Services have been written.
+      // conditions of all other Services have been written. Its plan comes last, so skip it if any earlier write
+      // failed.
       if (status === undefined || (isApiService(plan.service) && (isStale || !failures.isEmpty))) continue;
       await failures.attempt(async () => {
         try {

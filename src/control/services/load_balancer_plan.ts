@@ -28,7 +28,7 @@ export interface LoadBalancerView {
   readonly hostPods: readonly ObservedPod[];
   /** The nodes where the Service has a ready endpoint. */
   nodesWithEndpoints(service: ObservedService): ReadonlySet<string>;
-  /** If absent, Services get the nodes' addresses. */
+  /** The addresses to assign to Services. Without a pool, Services get the nodes' addresses. */
   readonly pool?: AddressPool | undefined;
   /** The TCP ports on which every server listens. */
   readonly serverPorts: readonly number[];
@@ -91,14 +91,15 @@ function planNodeAddresses(
   const nodes = readyNodes.length > 0 ? readyNodes : usableNodes;
   const decide = (service: ObservedService, ports: readonly string[]): AddressResult => {
     const currentAddresses = addressesOf(service);
+    // In calls to `owners`, an undefined address stands for the addresses of all nodes.
     const newPorts = ports.filter((port) => !owners.holds(service, undefined, port));
     for (const port of ports) {
       const holder = owners.holderOf(service, undefined, port);
       if (holder !== undefined)
         return rejectionResult(service, "PortTaken", `port ${port} of the nodes is taken by ${holder}`);
     }
-    // Check the Ingress and Gateway ports last, because `httpPorts` also includes listeners that failed to get their
-    // port.
+    // Check the Ingress and Gateway ports only after the other holders, so that the error names the port's real user.
+    // `httpPorts` also includes ports that a Gateway requested but did not get.
     const httpPortConflict = view.httpPorts?.find((port) => newPorts.includes(`${port}/TCP`));
     if (httpPortConflict !== undefined) {
       const isUsedOnEveryHost = nodes.length > 0 && nodes.every((node) => unavailablePorts(node).has(httpPortConflict));
@@ -112,11 +113,13 @@ function planNodeAddresses(
       const { name } = node.metadata;
       const pods = view.hostPods.filter(({ spec }) => spec.nodeName === name);
       const hasNodeAddress = currentAddresses.includes(nodeAddress(node) ?? "");
-      // Another namespace's pod cannot take a port that the Service holds on this node.
+      // If the Service already uses this node, a pod in another namespace can block only the Service's new ports.
       const contestedPorts = ({ metadata }: ObservedPod) =>
         hasNodeAddress && metadata.namespace !== service.metadata.namespace ? newPorts : ports;
       const pod = pods.find((entry) => hasPortConflict(entry, service, contestedPorts(entry)));
       if (pod !== undefined) conflicts.push(`${describeHolder("pod", pod.metadata, service)} on ${name}`);
+      // Ports that the Service already uses on this node are not checked against host processes, unless the pod
+      // network's tunnel needs them.
       const portsToCheck = hasNodeAddress
         ? ports.filter((entry) => newPorts.includes(entry) || isTunnelPort(node, entry))
         : ports;
@@ -169,7 +172,7 @@ function nodeAddress({ status }: Observed<Node>): string | undefined {
 
 /**
  * Whether one of the pod's host ports conflicts with `ports`. The Service's own pods, such as those of an ingress
- * controller, do not conflict, because traffic reaches them either way.
+ * controller, do not conflict, because the traffic reaches them whether it goes through the Service or the host port.
  */
 export function hasPortConflict(pod: ObservedPod, service: ObservedService, ports: readonly string[]): boolean {
   if (isPodTerminal(pod)) return false;

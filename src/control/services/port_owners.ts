@@ -1,6 +1,7 @@
 /**
  * Decides which Service holds each port on the nodes' addresses and on external addresses. A Service "holds" a port if
- * it has the exclusive right to the port's traffic. DESIGN.md has the rules.
+ * it has the exclusive right to the port's traffic. Held ports are recorded in the Service's PortsHeld condition.
+ * DESIGN.md has the rules.
  */
 
 import { frontendName, heldPortsOf, isApiService, portName } from "../../additions/wherry_api/networking/held_ports.ts";
@@ -44,8 +45,8 @@ export function olderFirst({ metadata: a }: ObservedService, { metadata: b }: Ob
 }
 
 /**
- * Describes a port's holder for a message on the Service `reader`. If the holder is in another namespace, only that
- * namespace is revealed.
+ * Describes a port's holder, for a message that is shown on the Service `messageTarget`. If the holder is in another
+ * namespace, its name is hidden.
  */
 export function describeHolder(
   kind: "Service" | "pod",
@@ -85,8 +86,7 @@ export class PortOwners {
     }
     for (const service of oldestFirst)
       for (const port of nodePortsOf(service)) this.#add(port, { service, address: undefined, isNodePort: true });
-    // A Service with addresses but no PortsHeld condition got them from an earlier release, so it holds all of its
-    // ports.
+    // Earlier releases assigned addresses without writing a PortsHeld condition. Grant such a Service all of its ports.
     for (const service of oldestFirst)
       if (heldPortsOf(service) === undefined && addressesOf(service).length > 0)
         for (const address of balancerAddresses(service))

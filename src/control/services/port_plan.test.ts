@@ -14,7 +14,7 @@ import { AddressPool } from "./load_balancer_pool.ts";
 import { type PortPlanView, planPorts } from "./port_plan.ts";
 
 const [a, b, outside] = ["192.0.2.1", "192.0.2.2", "198.51.100.1"];
-/** A second address of host b. */
+/** A second address of the host with `nodeIpB`. */
 const secondaryAddress = "203.0.113.2";
 const metadataOf = (namespace: string, name: string, year = 2026) => ({
   namespace,
@@ -47,7 +47,7 @@ const nodePort = (port: number): Spec => ({ type: "NodePort", ports: [{ port: 1,
 
 /**
  * A fake cluster with one Service per namespace. Only the statuses carry over between planning passes, as after a
- * leader change.
+ * leader change. A Service "holds" a port if it has the exclusive right to the port's traffic.
  */
 class Cluster {
   readonly #services = new Map<string, Observed<Service>>();
@@ -58,7 +58,10 @@ class Cluster {
     if (!isUpgrade) this.plan();
   }
 
-  /** Creates or updates the namespace's Service. The Service in the namespace "thief" is always the oldest. */
+  /**
+   * Creates or updates the namespace's Service. Tests use the namespace "thief" for a Service that tries to take a
+   * port. That Service is always the oldest, so it would win if age decided.
+   */
   put(namespace: string, spec: Spec, annotations: Record<string, string> = {}): this {
     const name = namespace === "default" ? "kubernetes" : "web";
     const metadata = { ...metadataOf(namespace, name, namespace === "thief" ? 2000 : 2026), annotations };
@@ -184,6 +187,8 @@ test("Ingresses and Gateways take precedence only over node ports that are alloc
     undefined,
     "node port 30080/TCP is taken by Ingresses or Gateways",
   ]);
+  // The kubernetes Service lists Wherry's own ports. "@shop" means that the namespace shop used the port first and may
+  // keep it.
   expect(api?.held).toEqual(["6443/TCP", "http:30080/TCP", "http:30081/TCP", "http:30081/TCP@shop"]);
 });
 

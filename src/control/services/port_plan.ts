@@ -91,8 +91,8 @@ export function planPorts(view: PortPlanView): ServicePlan[] {
 }
 
 /**
- * Returns the PortsHeld entries for the ports of Ingresses and Gateways. Each port also lists the namespaces that
- * already used it when it was first recorded, because they may keep using it.
+ * Returns the PortsHeld entries that reserve ports for Ingresses and Gateways. If a namespace was using such a port
+ * before it was reserved, an extra entry allows that namespace to keep using the port.
  */
 function httpPortEntries(
   { httpPorts = [], hostPods, hasNamespace = () => true }: PortPlanView,
@@ -148,17 +148,17 @@ class ExternalIps {
   }
 
   /**
-   * Returns what the port is reserved for, or undefined if it is not reserved. A reservation overrides a Service that
-   * is recorded as the holder.
+   * Returns what the port is reserved for, or undefined if it is not reserved. A Service loses a reserved port even if
+   * it currently holds the port.
    */
   #reservation(service: ObservedService, address: string, port: string): string | undefined {
     if (addressesOf(service).includes(address) && this.#owners.holds(service, address, port)) return undefined;
-    // Server ports are reserved on every address, because no Node object lists the addresses of witnesses, joining
-    // nodes or the floating API address.
+    // Reserve the server ports on every address, not only on Node addresses. They are also used on witnesses, on
+    // joining nodes and on the floating API address, which no Node object lists.
     if (this.#owners.isServerPort(port)) return "the Wherry server";
     const isPeer = this.#view.peerAddresses?.some((peer) => {
       const [, host = "", peerPort] = /^(.*):(\d+)$/.exec(peer) ?? [];
-      // A DNS name can resolve to any address.
+      // If the peer's host is a DNS name, treat it as a match, because it could resolve to this address.
       return portName({ port: Number(peerPort) }) === port && (host === address || parseIpv4(host) === undefined);
     });
     if (isPeer) return "a Wherry server or witness";
@@ -175,8 +175,8 @@ class ExternalIps {
   #describeHolder(service: ObservedService, address: string, port: string): string | undefined {
     const { nodes, hostPods, httpPorts = [], pool } = this.#view;
     const holder = this.#owners.holderOf(service, address, port);
-    // Right after an upgrade, no PortsHeld conditions exist yet. A Service then keeps the ports that the earlier
-    // release forwarded to it.
+    // Skip the remaining checks right after an upgrade, while no PortsHeld conditions exist. This lets a Service keep
+    // the ports that the earlier release forwarded to it.
     if (holder !== undefined || !this.#hasPortsHeldConditions || this.#owners.holds(service, address, port))
       return holder;
     if (pool?.has(address)) return "the load balancer pool";

@@ -42,8 +42,8 @@ export function runServiceCidrController(
     return client.update(serviceCidrKind, copy);
   };
   /**
-   * Whether any allocated address is in this terminating range and in no active range. No address can be allocated
-   * during the check, because the allocator's transaction fails once the range is terminating.
+   * Whether this terminating range contains an allocated address that no active range covers. No new address can be
+   * allocated from the range during the check, because the allocator rejects a terminating range.
    */
   const isInUse = async (range: Observed<ServiceCIDR>) => {
     const activeRanges = ranges.list().filter(({ metadata }) => metadata.deletionTimestamp === undefined);

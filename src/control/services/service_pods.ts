@@ -35,7 +35,7 @@ const serviceKeys = ({ metadata, spec }: ObservedService) => labelKeys(metadata.
 
 /**
  * Returns the Service's pods sorted by name, or none if it has no selector. Requires the index that
- * `queueServicesOfPods` adds.
+ * `enqueueServicesOnPodChange` adds.
  */
 export function podsOf(service: ObservedService, pods: Informer<Pod>): ObservedPod[] {
   return serviceKeys(service)
@@ -72,12 +72,14 @@ export function targetPort(pod: ObservedPod, port: DeepReadonly<ServicePort>): n
     for (const { name, containerPort, protocol = "TCP" } of container.ports ?? [])
       if (name === target && protocol === (port.protocol ?? "TCP")) return containerPort;
   }
+  // For a pod from a Compose file, also look at the ports that its image exposes.
   return imagePortsOf(pod).find(({ name, protocol }) => name === target && protocol === (port.protocol ?? "TCP"))
     ?.containerPort;
 }
 
 /**
- * Returns the pod's hostname if its subdomain is this Service, which gives the pod a DNS name under a headless Service.
+ * Returns the pod's hostname if its `subdomain` is the Service's name, and undefined otherwise. With a headless
+ * Service, this hostname becomes part of the pod's DNS name.
  */
 export function hostnameIn(service: ObservedService, pod: ObservedPod): string | undefined {
   return pod.spec.hostname && pod.spec.subdomain === service.metadata.name ? pod.spec.hostname : undefined;

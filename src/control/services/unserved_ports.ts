@@ -6,7 +6,7 @@ import { editable, type Observed } from "../../kinds/kind.ts";
 import { isConflict, isNotFound } from "../../kinds/meta/status_error.ts";
 import { type ControlContext, eventRecorder } from "../context.ts";
 
-/** The condition that a Service has while one of its ports is not forwarded. */
+/** A Service has this condition, set to False, while one of its ports is not forwarded. */
 const conditionType = "PortsServed";
 const reason = "UnsupportedProtocol";
 

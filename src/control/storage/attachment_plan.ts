@@ -52,7 +52,10 @@ export function planAttachments(observed: AttachmentsOfNode): AttachmentPlan {
   const { nodeName, node, wanted, attachments } = observed;
   const byName = new Map(attachments.map((attachment) => [attachment.metadata.name, attachment]));
   const wantedNames = new Set<string>();
-  /** Maps an attachment's name to the volume's name in the Node status. The PersistentVolume may no longer exist. */
+  /**
+   * Maps an attachment's name to the volume's name in the Node status. It is filled from that status, because the
+   * PersistentVolume may no longer exist.
+   */
   const volumeNamesByAttachment = new Map<string, string>();
   const inUse = new Set<string>();
   for (const { name } of node?.status.volumesAttached ?? [])

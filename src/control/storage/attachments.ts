@@ -32,8 +32,8 @@ const attachTimeoutMs = 120_000;
  * pod can use the volume any more. The driver's external-attacher sidecar does the work. The decisions are in
  * attachment_plan.ts.
  *
- * A volume is removed from the Node's status before it is detached. That write conflicts if the Node has changed, so a
- * kubelet that has just started to use the volume is never missed (node/csi/attachments.ts).
+ * A volume is removed from the Node's status before it is detached. If the kubelet has just marked the volume as in
+ * use, that status write fails with a conflict, and the volume stays attached (node/csi/attachments.ts).
  */
 export function runAttachments(context: ControlContext, signal: AbortSignal): Promise<void> {
   const { client, informers, clock } = context;

@@ -22,8 +22,8 @@ export function runEphemeralVolumes(context: ControlContext, signal: AbortSignal
     if (isActive && pod.spec.volumes?.some(({ ephemeral }) => ephemeral !== undefined)) queue.add(keyOf(pod));
   };
   pods.on({ add: enqueue });
-  // When a claim is deleted, reconcile the pods that refer to it. Either it was an unrelated claim that blocked the
-  // name, or it was the pod's claim and must be re-created.
+  // When a claim is deleted, reconcile the pods that refer to it. If the claim belonged to the pod, it must be
+  // re-created. If it was an unrelated claim with the same name, the pod's own claim can now be created.
   claims.on({
     delete: (claim) => {
       for (const pod of pods.byIndex(byClaim, keyOf(claim))) enqueue(pod);

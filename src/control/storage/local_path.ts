@@ -20,8 +20,8 @@ import { type ControlContext, eventRecorder } from "../context.ts";
 import { type Claim, classOf, type StoredVolume } from "./volume_match.ts";
 
 /**
- * An annotation on the kube-system namespace which records that the class has been created. It ensures that the class
- * is not re-created if a user deletes it.
+ * This annotation on the kube-system namespace records that the local-path StorageClass has been created. It ensures
+ * that the class is not re-created if a user deletes it.
  */
 const classCreatedAnnotation = "wherry.io/local-path-class";
 const kubeSystem = { name: "kube-system" };
@@ -135,6 +135,7 @@ export function runLocalPathController(context: ControlContext, signal: AbortSig
  * delete the data.
  */
 function locationOf(volume: StoredVolume): { readonly nodeName: string; readonly path: string } | undefined {
+  // A replicated volume's holder is the node that serves it. The data is in that node's storage pool.
   const holder = replicaRecordOf(volume)?.holder;
   return holder === undefined ? localPathLocation(volume) : { nodeName: holder, path: "its data in the pool" };
 }

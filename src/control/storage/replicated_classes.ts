@@ -8,8 +8,9 @@ import type { ControlContext } from "../context.ts";
 import { type Claim, classOf } from "./volume_match.ts";
 
 /**
- * The delay before creating a built-in class. A manifest may define its own class of the same name after the claim.
- * Classes are immutable, so applying it would fail if the built-in class already existed.
+ * The delay before creating a built-in class. A manifest may list a claim first and then define a custom class with the
+ * built-in name. The delay lets the custom class be created first, because classes are immutable and it could not
+ * replace the built-in class.
  */
 const graceMs = 3000;
 

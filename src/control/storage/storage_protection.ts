@@ -44,6 +44,7 @@ export function runStorageProtectionController(context: ControlContext, signal: 
       const isUsed = pods.byIndex(byClaim, key).some((pod) => pod.spec.nodeName && !isPodTerminal(pod));
       const finalizers = withoutFinalizer(claim.metadata.finalizers, claimProtection);
       if (isUsed || finalizers === undefined) return;
+      // Save a copy of the claim first, so that its deletion can be undone.
       await context.deletions?.saveClaim(claim);
       const changed = editable(claim);
       await client.update(persistentVolumeClaimKind, { ...changed, metadata: { ...changed.metadata, finalizers } });

@@ -25,8 +25,8 @@ const byClaimRef = "claimRef";
  * volume_plan.ts.
  *
  * Binding takes four writes: the volume's claimRef, the volume's phase, the claim's volumeName and the claim's phase.
- * The first write is decisive, because it conflicts if the volume was taken in the meantime. If the later writes are
- * interrupted, the next reconcile completes them.
+ * The first write commits the binding. It fails with a conflict if another claim has taken the volume in the meantime.
+ * If the later writes are interrupted, the next reconcile completes them.
  */
 export function runVolumeBinder(context: ControlContext, signal: AbortSignal): Promise<void> {
   const { client, informers, clock } = context;

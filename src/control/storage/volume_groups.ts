@@ -16,7 +16,8 @@ import { isNotFound } from "../../kinds/meta/status_error.ts";
 import type { ControlContext } from "../context.ts";
 
 /**
- * Whether the pod can be used to determine a group. A pod that is starting or stopping may lack some of its volumes.
+ * Whether the pod reliably shows which volumes are used together. A pod that is starting or stopping may lack some of
+ * its volumes.
  */
 function determinesGroup(pod: Observed<Pod>): boolean {
   if (pod.status.phase !== "Running" || pod.metadata.deletionTimestamp !== undefined) return false;

@@ -9,7 +9,7 @@ import { type Claim, hasAnnotation, hasSameVolumeMode, type StoredVolume } from 
 
 export type VolumePlan =
   | { readonly action: "phase"; readonly phase: "Available" | "Bound" | "Released" }
-  /** Enqueue the claim, which binds to this volume or finds another. */
+  /** The claim is not bound yet. Enqueue it, so that it is bound to this volume or to another. */
   | { readonly action: "lookAtClaim" }
   /** The volume modes differ. Report this on both objects. */
   | { readonly action: "mismatch" }
@@ -33,7 +33,8 @@ export function planVolume(volume: StoredVolume, claim: Claim | undefined): Volu
   if (claim === undefined) return planReleased(volume);
   if (!claim.spec.volumeName) return { action: hasSameVolumeMode(claim, volume) ? "lookAtClaim" : "mismatch" };
   if (claim.spec.volumeName === volume.metadata.name) return { action: "phase", phase: "Bound" };
-  // The volume was provisioned for a claim that has since been bound to another volume.
+  // The claim is bound to another volume. If this volume was provisioned just for that claim, release it so that it is
+  // deleted.
   if (hasAnnotation(volume, volumeAnnotations.provisionedBy) && persistentVolumeReclaimPolicy === "Delete")
     return planReleased(volume);
   return { action: "unbind" };

@@ -10,7 +10,8 @@ import { sameTemplate, templateHash } from "./deployment/template_hash.ts";
 
 /**
  * One version of a StatefulSet's or DaemonSet's pod template, stored as a ControllerRevision. The latest version has
- * the highest revision number. `data` is a patch for the set, which `kubectl rollout undo` sends unchanged.
+ * the highest revision number. `data` is a patch that restores this version. `kubectl rollout undo` applies the patch
+ * unchanged.
  */
 export type Revision = Observed<ControllerRevision>;
 
@@ -60,6 +61,7 @@ export function excessRevisions(
 }
 
 export interface RevisionOwner {
+  /** The StatefulSet or DaemonSet. */
   readonly set: AnyObserved;
   readonly template: DeepReadonly<PodTemplateSpec>;
   /** The label that holds a revision's hash. */

@@ -17,8 +17,9 @@ const includeDirectory = (architecture: Architecture) =>
     : `/usr/${architectureNames[architecture].uname}-linux-gnu/include`;
 
 /**
- * Returns the C expressions whose value in the headers is not the expected one. The host's compiler can check the
- * other architecture's headers, because both architectures have the same sizes and alignments of integers and pointers.
+ * Evaluates each key of `expected` as a C expression against the system headers, and returns the keys whose values
+ * differ. The host's compiler can check the other architecture's headers, because both architectures have the same
+ * sizes and alignments of integers and pointers.
  */
 function mismatches(architecture: Architecture, expected: Readonly<Record<string, number>>): string[] {
   const source = [
@@ -46,7 +47,7 @@ function mismatches(architecture: Architecture, expected: Readonly<Record<string
   );
 }
 
-/** Extracts the system call numbers from the pause program's machine code. */
+/** Extracts the system call numbers from the machine code of the pause container's executable. */
 function systemCallsOf(architecture: Architecture): number[] {
   const code = Buffer.from(pauseProgram(architecture)).subarray(120);
   if (architecture === "amd64") {

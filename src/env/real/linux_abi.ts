@@ -1,9 +1,10 @@
 /**
  * The constants and structure layouts that Wherry passes to Linux or to the C library, under their C names.
- * linux_abi.test.ts compares every value with the headers of each architecture, so add new ones here. Both
- * architectures are little-endian, and have 64-bit pointers and longs.
+ * linux_abi.test.ts compares every value with the headers of each architecture, so add new ones here. Both supported
+ * architectures (amd64 and arm64) are little-endian, and have 64-bit pointers and longs.
  *
- * The page size is not listed, because an arm64 kernel has pages of 4, 16 or 64 KiB. Read sizes in bytes instead.
+ * The page size is not listed, because an arm64 kernel has pages of 4, 16 or 64 KiB. Do not convert page counts to
+ * bytes; read sizes from sources that report bytes.
  */
 import { type Architecture, processArchitecture } from "../architecture.ts";
 

@@ -11,7 +11,7 @@ export interface LogOptions {
   write(line: string): void;
 }
 
-/** Writes one line of text or JSON for each record of at least `level`. */
+/** Creates a log that writes each record as one line of text or JSON. Records below `options.level` are dropped. */
 export function createLog(options: LogOptions, context: LogFields = {}): Log {
   const record = (level: LogLevel, message: string, fields: LogFields = {}): void => {
     if (levelRank[level] < levelRank[options.level]) return;

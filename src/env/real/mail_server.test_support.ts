@@ -55,6 +55,7 @@ export async function startMailServer(identity: Identity, startsEncrypted: boole
       } else if (command === "STARTTLS") {
         reply("220 go ahead");
         socket.removeAllListeners("data");
+        // Continue the session over TLS, without a second greeting.
         serve(wrapInTls(socket), true, false);
       } else if (command === "AUTH" && argument === "PLAIN") {
         signedInAs = Buffer.from(initialResponse, "base64").toString().slice(1).replace("\0", " ");

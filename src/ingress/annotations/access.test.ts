@@ -15,6 +15,10 @@ const secrets = [
   stored<Secret>({ metadata: { name: "keyless" } }),
 ];
 
+/**
+ * Translates an Ingress with these annotations into routes. `response` is "web" if a request reaches the Service of
+ * that name, and otherwise the HTTP status.
+ */
 function translate(annotations: AnnotationValues) {
   const ingress = ingressOf("web", { annotations: nginxAnnotations(annotations), paths: [{ to: "web" }] });
   const { httpsHosts, findings } = ingressRoutes(clusterOf([ingress], { secrets }), 0);

@@ -62,8 +62,8 @@ function rangesOf(annotations: Annotations, name: string): { valid: string[]; pr
 }
 
 /**
- * Returns the name of the annotation that applies, out of its two spellings. As in ingress-nginx, "allowlist" wins over
- * "whitelist" unless it is empty.
+ * Chooses between the "allowlist" and "whitelist" spellings of an annotation, and returns the name to read. As in
+ * ingress-nginx, the "allowlist" spelling wins unless its value is empty.
  */
 function effectiveSpelling(annotations: Annotations, allowlist: string, whitelist: string): string | undefined {
   const present = [allowlist, whitelist].filter((name) => annotations.has(name));

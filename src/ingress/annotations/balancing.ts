@@ -19,7 +19,7 @@ export function balancingSettings(annotations: Annotations, context: AnnotationC
   const algorithm = annotations.take("load-balance");
   if (algorithm !== undefined && algorithm !== "round_robin")
     annotations.ignore("load-balance", `${JSON.stringify(algorithm)}: only round_robin is supported`);
-  // Hashing the address as text is equivalent to hashing its binary form.
+  // Treat $binary_remote_addr as $remote_addr, because both forms identify the same client.
   const hashesAddress =
     annotations.peek("upstream-hash-by") === "$binary_remote_addr" && annotations.take("upstream-hash-by");
   const hashBy = hashesAddress ? "$remote_addr" : takeTemplate(annotations, "upstream-hash-by", context);

@@ -27,8 +27,9 @@ export function basicAuthOf(annotations: Annotations, context: AnnotationContext
   if (secretName === undefined) return blockIngress("auth-type", "auth-secret is missing");
   const reference = parseReference(secretName, context);
   if ("problem" in reference) return blockIngress("auth-secret", reference.problem);
-  // Reject an auth-map in another namespace, because it would turn every key of an arbitrary Secret into a password. An
-  // auth-file in another namespace is still accepted for compatibility.
+  // Reject an auth-map Secret from another namespace. Any Secret is a valid auth-map, so an Ingress could otherwise use
+  // another namespace's secret values as passwords. An auth-file Secret from another namespace is still accepted, for
+  // compatibility.
   if (reference.isForeign && secretType === "auth-map")
     return blockIngress("auth-secret", crossNamespaceProblem("Secret", reference));
   const secretUse = secretType === "auth-map" ? "auth-map" : "auth-file";

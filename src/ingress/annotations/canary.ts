@@ -14,7 +14,8 @@ const ruleNames = ["weight", "weight-total", "by-header", "by-header-value", "by
 /** Reads the canary annotations. Returns undefined if the Ingress is not a canary. */
 export function canarySettings(annotations: Annotations): CanarySettings | undefined {
   const isSticky = annotations.read("affinity-canary-behavior", patternParser(/^(?:sticky|legacy)$/)) !== "legacy";
-  // If the flag is invalid, treat the Ingress as a canary, so that it cannot replace the main Ingress.
+  // If the `canary` annotation is not a valid boolean, assume true. A typo then cannot make this Ingress take over the
+  // main Ingress's traffic.
   const isCanary = annotations.flag("canary") ?? annotations.peek("canary") !== undefined;
   if (!isCanary) {
     for (const name of ruleNames.map((rule) => `canary-${rule}`))

@@ -10,7 +10,7 @@ const entries = catalog.flatMap(({ prefixes, rows }) =>
   rows.flatMap((row) => prefixes.flatMap((prefix) => row.names.map((name) => ({ key: prefix + name, ...row })))),
 );
 
-/** Values that enable features, because parsers read a feature's options only if it is enabled. */
+/** Annotations that turn features on. The parsers skip the other annotations of a feature that is off. */
 const featureSwitches = {
   "auth-type": "basic",
   "auth-url": "http://sso.example/check",
@@ -23,8 +23,8 @@ const featureSwitches = {
 };
 
 /**
- * Translates Ingresses and a Service that have every annotation in the catalog, and returns the keys that the parsers
- * read with `take`.
+ * Returns the annotation keys that the parsers read. To find them, this puts every catalog annotation on some Ingresses
+ * and a Service, computes their routes, and spies on `Annotations.take`.
  */
 function takenKeys(): Set<string> {
   const allAnnotations = Object.fromEntries(entries.map(({ key }) => [key, "true"]));
@@ -33,7 +33,8 @@ function takenKeys(): Set<string> {
       nginxPrefix + name,
       value,
     ]);
-    // Without wherry.io/serve-without, the Ingress would return 503 and its Service would not be read.
+    // Waive all annotations with wherry.io/serve-without. Otherwise the unenforceable annotations would make the
+    // Ingress return 503, and the Service's annotations would never be read.
     const annotations = {
       ...allAnnotations,
       ...Object.fromEntries(values),
@@ -62,7 +63,8 @@ function takenKeys(): Set<string> {
 
 test("the catalog marks an annotation as implemented if and only if a parser reads it", () => {
   const taken = takenKeys();
-  // This annotation is not implemented. The parser reads it only because auth-url overrides it.
+  // enable-global-auth is an exception: it is not implemented, but a parser reads it so that it causes no event when
+  // auth-url is set.
   taken.delete(`${nginxPrefix}enable-global-auth`);
   const implemented = entries.flatMap(({ key, implemented, sameAs }) =>
     implemented ? [sameAs === undefined ? key : nginxPrefix + sameAs] : [],

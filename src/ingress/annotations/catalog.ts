@@ -8,20 +8,25 @@ import { isSecurityHeader, snippetRisk } from "./snippets.ts";
 import { commaSeparated } from "./values.ts";
 
 export interface Classification {
-  /** Whether ignoring the annotation could admit a request that it is meant to block. */
+  /** Whether the annotation blocks some requests, so that ignoring it would be unsafe. */
   readonly restrictsAccess: boolean;
   /**
-   * Whether a parser handles the annotation. If so, the other fields matter only when the parser skips the annotation,
-   * for example because a related annotation is missing.
+   * Whether Wherry has a parser for the annotation. For an implemented annotation, the other fields matter only if the
+   * parser skips it, for example because a related annotation is missing.
    */
   readonly implemented?: boolean;
   /** An explanation, shown in parentheses after the annotation's name in events, and in the docs. */
   readonly note?: string;
-  /** Values that match Wherry's fixed behaviour. Ignoring such a value raises no event. */
+  /** Matches the values that request what Wherry does anyway. Such a value is ignored without an event. */
   readonly noopValues?: RegExp;
-  /** Returns why this value restricts access, or undefined if it is harmless. */
+  /**
+   * Overrides `restrictsAccess` for each value. Returns why ignoring the value would be unsafe, or undefined if it is
+   * safe.
+   */
   readonly risk?: (value: string) => string | undefined;
-  /** The name of an ingress-nginx annotation that must also be set for this annotation to restrict access. */
+  /**
+   * The ingress-nginx annotation that this one depends on. If it is not set, this annotation does not restrict access.
+   */
   readonly requiredAnnotation?: string;
   /** "host": the annotation affects all Ingresses of the host. "paths": it changes which paths the Ingress matches. */
   readonly scope?: "host" | "paths";
@@ -50,6 +55,7 @@ const row = (restricts: boolean, names: string, details: Details): CatalogRow =>
   restrictsAccess: restricts,
   ...details,
 });
+/** Creates a row for annotations that do not restrict access. `names` is separated by whitespace. */
 const harmless = (names: string, details: Details = {}) => row(false, names, details);
 const restricts = (names: string, details: Details = {}) => row(true, names, details);
 const implemented = (entry: CatalogRow): CatalogRow => ({ ...entry, implemented: true });

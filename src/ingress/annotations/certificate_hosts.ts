@@ -1,7 +1,7 @@
 /**
- * Applies client certificate requirements per host. As in ingress-nginx, a requirement covers every route of the host,
- * whichever Ingress the route comes from. It extends to other namespaces' routes only if it comes from the namespace
- * that owns the host.
+ * Applies client certificate requirements per host. As in ingress-nginx, if one Ingress requires client certificates,
+ * all routes of its host require them. Several namespaces may share a host, but only one namespace owns it. The owner's
+ * requirement applies to every namespace's routes. Any other namespace's requirement applies only to its own routes.
  */
 
 import { isDeepStrictEqual } from "node:util";
@@ -28,7 +28,7 @@ interface Requirement {
 
 /**
  * Returns a function that adds the client certificate filters to a listener's routing table. Also reports an event on
- * each Ingress that is affected because another Ingress requires client certificates for the same host.
+ * an Ingress if another Ingress sets a conflicting or unenforceable requirement for the same host.
  */
 export function createClientCertificateEnforcer(
   servedIngresses: readonly Observed<Ingress>[],
@@ -59,10 +59,7 @@ export function createClientCertificateEnforcer(
   return (hosts, isSecure) => applyRequirements(hosts, requirementsOf, isSecure);
 }
 
-/**
- * Returns the requirements that the namespace sets for the host, followed by those set by the namespace that owns the
- * host.
- */
+/** Looks up the requirements for a namespace's routes on a host: first the namespace's own, then the host owner's. */
 type RequirementsOf = (namespace: string | undefined, host: string) => Requirement[];
 
 function filterOf(ingress: Observed<Ingress>, objects: AnnotationContext["objects"]): HttpFilter | undefined {
@@ -95,7 +92,8 @@ function reportRequirement(
 }
 
 function applyRequirements(hosts: readonly HttpHost[], requirementsOf: RequirementsOf, isSecure: boolean): HttpHost[] {
-  // The routes of a wildcard and of the default host are also copied into the tables of more specific hosts.
+  // Routes of wildcard hosts and of the default host ("") are copied into the tables of more specific hosts. Record
+  // their requirements by route key, so that the copies inherit them.
   const defaultHostRouteKeys = new Set(hosts.find(({ name }) => name === "")?.routes.map(({ key }) => key));
   const inheritedRequirements = new Map<string, Requirement[]>();
   for (const { name, routes } of hosts) {
@@ -112,8 +110,8 @@ function applyRequirements(hosts: readonly HttpHost[], requirementsOf: Requireme
       if (!isSecure && isOpenOverHttp(route)) return route;
       const namespace = namespaceOfRoute(route);
       const hostRequirements = requirementsOf(namespace, host.name);
-      // An inherited requirement is replaced only by a requirement from the route's own namespace. Otherwise any
-      // namespace that shares the host could remove the inherited requirement.
+      // Only the route's own namespace may override an inherited requirement. Otherwise, any namespace that shares the
+      // host could remove the route's protection.
       const isReplaced = hostRequirements.some(({ source }) => source.metadata.namespace === namespace);
       const routeRequirements = isReplaced
         ? hostRequirements

@@ -14,15 +14,16 @@ import { closedReason, closedRouteFilter } from "./closing.ts";
 import { Annotations, isWaived, waiverAnnotation } from "./reader.ts";
 
 /**
- * Reports the affected Ingresses, and returns a function that closes their hosts in a listener's routing table. Other
- * namespaces' routes are closed only if the restriction comes from the namespace that owns the host.
+ * Reports an event on the affected Ingresses, and returns a function that closes their hosts in a listener's routing
+ * table. Several namespaces may share a host, but only one namespace owns it. The owner's restriction closes every
+ * namespace's routes. Any other namespace's restriction closes only its own routes.
  */
 export function createHostCloser(
   servedIngresses: readonly Observed<Ingress>[],
   owners: HostOwners,
   reporter: (ingress: Observed<Ingress>) => Report,
 ): (hosts: readonly HttpHost[]) => readonly HttpHost[] {
-  /** The closed hosts and affected Ingresses, keyed by the namespace of the Ingress that caused the closure. */
+  /** The closed hosts and the affected Ingresses, keyed by the namespace of the restricting Ingress. */
   const closures = new Map<string, { readonly names: Set<string>; readonly affected: Set<Observed<Ingress>> }>();
   let byHost: ReadonlyMap<string, readonly { readonly ingress: Observed<Ingress> }[]> | undefined;
   for (const restrictingIngress of servedIngresses) {
@@ -68,8 +69,8 @@ function closeTables(
   ingresses: readonly Observed<Ingress>[],
   governs: (namespace: string, host: string) => boolean,
 ): HttpHost[] {
-  // Other hosts' tables must be checked too, because they contain copies of wildcard rules, rules without a host and
-  // default backends.
+  // An affected Ingress's wildcard rules, hostless rules and default backend are also copied to other hosts. Close
+  // those copies too, unless the Ingress has a rule that is still open and matches that host.
   const affected = ingresses.map((ingress) => ({
     keyPrefix: `ingress/${ingress.metadata.namespace}/${ingress.metadata.name}/`,
     openHosts: hostsOf(ingress).filter((host) => !names.has(host)),
@@ -103,8 +104,9 @@ function hostWideRestrictions({ metadata: { annotations = {} } }: Observed<Ingre
   const isMaster = annotations["nginx.org/mergeable-ingress-type"]?.trim() === "master";
   return restrictions.flatMap(({ key }) => {
     const { scope, implemented } = classify(key) ?? {};
-    // An unsupported annotation may change how paths match. If the Ingress has another access-control annotation, the
-    // paths that it protects are then unknown, and any route of the host might serve them.
+    // An unsupported annotation with scope "paths" changes which paths the Ingress matches. If the Ingress also has
+    // another restriction, Wherry cannot tell which paths need protection. Any route of the host might serve those
+    // paths, so the whole host is closed.
     const hidesRestrictedPaths = scope === "paths" && restrictions.length > 1;
     return scope === "host" || hidesRestrictedPaths || (isMaster && !implemented) ? [key] : [];
   });

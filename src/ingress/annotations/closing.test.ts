@@ -11,6 +11,10 @@ const usersSecret = stored({
   data: { auth: btoa("ann:{SHA}W6ph5Mm5Pz8GgiULbPgzG37mj9g=\n") },
 });
 
+/**
+ * Translates an Ingress with these annotations into routes. `response` is "web" if a request reaches the Service of
+ * that name, and otherwise the HTTP status.
+ */
 function translate(annotations: Values) {
   const ingress = ingressOf("web", { annotations, paths: [{ host: "shop.test", to: "web" }] });
   const { httpsHosts, findings } = ingressRoutes(clusterOf([ingress], { secrets: [usersSecret] }), 0);
@@ -121,7 +125,10 @@ test("an annotation that is repeated under the old prefix counts once", () => {
 });
 
 describe("an annotation for the whole host", () => {
-  /** Returns the responses to three requests, followed by the names of the other Ingresses that got an event. */
+  /**
+   * Puts `annotations` on the Ingress "guarded". Returns one list: the responses to three requests, then the names of
+   * any other Ingresses that got a warning event.
+   */
   function responses(annotations: Values, host = "shop.test") {
     const ingresses = [
       ingressOf("guarded", { annotations, paths: [{ host, path: "/a", to: "a" }] }),

@@ -39,7 +39,7 @@ function originsOf(annotations: Annotations): string[] {
   return listedOrigins.filter((origin) => originPattern.test(origin)).map((origin) => origin.toLowerCase());
 }
 
-/** Validates a list of tokens, and joins it into one line if the YAML spreads it over several. */
+/** Validates a list of HTTP tokens, such as methods or header names. A multi-line value is joined into one line. */
 function tokenList(text: string): string | undefined {
   return text.split(/[\s,]+/).every((item) => item === "" || token(item)) ? text.replace(/\s+/g, " ") : undefined;
 }

@@ -33,8 +33,8 @@ const authUrlOptions = [
 export function authServiceOf(annotations: Annotations, context: AnnotationContext): AuthService | undefined {
   const enableGlobalAuth = annotations.take("enable-global-auth");
   if (!annotations.has("auth-url")) {
-    // Without auth-url, the next two annotations would rely on global-auth-url in ingress-nginx's ConfigMap, which
-    // Wherry does not have.
+    // Without auth-url, enable-global-auth and auth-signin would rely on global-auth-url in ingress-nginx's ConfigMap,
+    // which Wherry does not have.
     const reason = "there is no global authentication service; set auth-url";
     if (enableGlobalAuth !== undefined && !/^(false|f|0|off)$/i.test(enableGlobalAuth))
       annotations.markUnenforceable("enable-global-auth", reason);
@@ -70,6 +70,7 @@ interface AuthUrl {
   /** The authentication service's host. Undefined if the URL uses the request's own host ($host). */
   readonly host: string | undefined;
   readonly port: number;
+  /** The path and query. */
   readonly target: string;
 }
 
@@ -99,8 +100,8 @@ function resolveAuthService(
   const ownHosts = [...new Set((ingress.spec.rules ?? []).map((rule) => rule.host?.toLowerCase() ?? ""))];
   if (host === undefined) return { subrequest, ownHosts, isSecure };
   const isDefaultPort = port === (isSecure ? 443 : 80);
-  // Use the proxy's own routes for the subrequest only if the host belongs to this Ingress. Any other host could be
-  // claimed by another namespace, which could then approve these requests.
+  // If the auth-url host is one of this Ingress's hosts, send the subrequest through the proxy's own routes. Never do
+  // so for other hosts: another namespace could claim such a host and pose as the authentication service.
   if (isDefaultPort && ownHosts.includes(host)) return { subrequest, ownHosts, fixedHost: host, isSecure };
   const found = findBackendForHost(objects, host, port);
   if ("problem" in found) return found;
@@ -138,8 +139,8 @@ function subrequestOf(annotations: Annotations, target: string, context: Annotat
 }
 
 /**
- * Reads a template annotation, and ignores it if it is invalid. Use this only for annotations whose absence cannot let
- * more clients in.
+ * Reads an annotation that may contain nginx variables. An invalid value is ignored, so use this only if ignoring the
+ * annotation cannot weaken access control.
  */
 function ignorableTemplate(annotations: Annotations, name: string, context: AnnotationContext): string | undefined {
   const template = withConstants(annotations.take(name) ?? "", context);

@@ -8,7 +8,7 @@ import { canonicalName, classify, legacyPrefix } from "./catalog.ts";
 export const waiverAnnotation = "wherry.io/serve-without";
 
 /**
- * The annotations that are not honoured. Each entry is an annotation's key, followed by the reason in parentheses if
+ * The annotations that were not applied. Each entry is an annotation's key, followed by the reason in parentheses if
  * there is one.
  */
 export interface UnappliedAnnotations {
@@ -20,7 +20,6 @@ export interface UnappliedAnnotations {
   readonly waived: readonly string[];
 }
 
-/** An annotation that is not honoured. */
 export interface Omission {
   readonly key: string;
   /** Whether the annotation restricts access. */
@@ -30,21 +29,22 @@ export interface Omission {
 
 const describeOmission = ({ key, reason }: Omission) => (reason === undefined ? key : `${key} (${reason})`);
 
-/** Whether a waiver, given as the value of its annotation, lists `key` with or without its prefix. */
+/** Whether `waiver` (the value of the waiver annotation) lists `key`, with or without the key's prefix. */
 export function isWaived(key: string, waiver = ""): boolean {
   const name = key.toLowerCase();
   return waiver.split(/[\s,]+/).some((listed) => [name, name.split("/")[1]].includes(listed.toLowerCase()));
 }
 
 /**
- * Reads one object's annotations, and tracks which of them the parsers have consumed with `take`. The methods accept a
- * full key or a short name. A name without a dot is short: it refers to the ingress-nginx annotation of that name, or
- * to another controller's equivalent. `notApplied` lists the annotations that had no effect.
+ * Reads one object's annotations, and tracks which of them the parsers have consumed with `take`. `summarizeUnapplied`
+ * then lists the annotations that had no effect. The methods accept a full key, or a short name without a dot, such as
+ * "auth-url". A short name refers to the ingress-nginx annotation, or to another controller's equivalent.
  */
 export class Annotations {
   readonly #values: Readonly<Record<string, string>>;
   /**
-   * Maps each name that parsers use to the annotation keys that are spellings of it. The first key takes precedence.
+   * The annotation keys for each name. A name has several keys if the object sets equivalent annotations of several
+   * controllers. The first key takes precedence.
    */
   readonly #keys = new Map<string, string[]>();
   readonly #unconsumedKeys = new Set<string>();
@@ -80,8 +80,8 @@ export class Annotations {
   }
 
   /**
-   * Returns the value and marks the annotation as applied. If another spelling has a different value, it stays
-   * unconsumed, and `notApplied` reports it.
+   * Returns the value and marks the annotation as consumed. An equivalent annotation with a different value stays
+   * unconsumed, so that it is reported as a conflict.
    */
   take(name: string): string | undefined {
     const value = this.peek(name);
@@ -108,7 +108,7 @@ export class Annotations {
     );
   }
 
-  /** Records that the value cannot be honoured. The Ingress is served without it, and an event gives the reason. */
+  /** Records that the value cannot be applied. The Ingress is served without it, and an event gives the reason. */
   ignore(name: string, reason: string): void {
     this.take(name);
     this.#omissions.push({ key: this.#keyOf(name), restrictsAccess: false, reason });
@@ -120,13 +120,13 @@ export class Annotations {
     this.#omissions.push({ key: this.#keyOf(name), restrictsAccess: true, reason });
   }
 
-  /** Returns the annotations that have not been honoured so far, sorted by key. */
+  /** Returns the annotations that have not been applied so far, sorted by key. */
   omissions(): Omission[] {
     const unconsumed = [...this.#unconsumedKeys].flatMap((key) => this.#omissionOf(key) ?? []);
     return [...this.#omissions, ...unconsumed].sort((a, b) => (a.key < b.key ? -1 : a.key > b.key ? 1 : 0));
   }
 
-  /** Groups the annotations that were not applied by their consequence. */
+  /** Groups the unapplied annotations into ignored, unenforced and waived. */
   notApplied(waiver = this.#values[waiverAnnotation]): UnappliedAnnotations {
     const omissions = this.omissions();
     const restrictions = omissions.filter(({ restrictsAccess }) => restrictsAccess);

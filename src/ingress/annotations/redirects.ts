@@ -6,7 +6,7 @@ import type { Annotations } from "./reader.ts";
 import { type RuleVariables, takeTemplate, templateOf } from "./templates.ts";
 
 export interface RedirectSettings {
-  /** "withTls": HTTP is redirected to HTTPS for hosts that have a certificate. */
+  /** When to redirect HTTP to HTTPS. "withTls" means only for hosts that have a certificate. */
   readonly https: "never" | "withTls" | "always";
   /** The redirect for all requests. It replaces every backend of the Ingress. */
   readonly allRequests: Redirect | undefined;
@@ -49,8 +49,8 @@ export function redirectFilter({ url, status }: Redirect, rule: RuleVariables, i
 }
 
 /**
- * Returns the hostname that from-to-www-redirect redirects to `host`. This is `host` with "www." added or removed.
- * Returns undefined for an empty or wildcard host.
+ * Returns `host` with "www." added or removed. The from-to-www-redirect annotation sends requests for this alias to
+ * `host`. Returns undefined for an empty or wildcard host.
  */
 export function wwwAlias(host: string): string | undefined {
   if (host === "" || host.startsWith("*.")) return undefined;

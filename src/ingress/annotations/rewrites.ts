@@ -6,8 +6,12 @@ import { type RuleVariables, takeTemplate, templateOf } from "./templates.ts";
 
 export interface RewriteSettings {
   readonly useRegex: boolean;
-  /** The raw value of rewrite-target. Even an unusable value causes the paths to be treated as regular expressions. */
+  /**
+   * The raw value of rewrite-target. It is kept even if it is invalid, because setting the annotation at all makes the
+   * paths regular expressions.
+   */
   readonly requestedTarget: string | undefined;
+  /** The value of rewrite-target, or undefined if it is missing or invalid. */
   readonly target: string | undefined;
   readonly forwardedPrefix: string | undefined;
   readonly host: string | undefined;
@@ -27,7 +31,9 @@ export function rewriteSettings(annotations: Annotations, context: AnnotationCon
   };
 }
 
-/** Whether this path turns on regular expressions for its host. */
+/**
+ * True if this rule needs regular expression matching. As in ingress-nginx, that also affects the host's other paths.
+ */
 export function needsRegex({ useRegex, requestedTarget }: RewriteSettings, path: string): boolean {
   return useRegex || (requestedTarget !== undefined && requestedTarget !== path);
 }

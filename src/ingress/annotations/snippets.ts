@@ -71,17 +71,20 @@ const identityHeader =
   /auth|user|mail|group|role|admin|tenant|token|secret|key|cert|client|verif|remote|internal|cookie/i;
 const identityVariable = /\$\{?(ssl_client|remote_user|upstream_http|jwt_|auth)/i;
 const transportHeader = /^(connection|upgrade|accept-encoding|sec-websocket-.*)$/i;
-/** Variables that the generated configuration or nginx itself reads to route a request. */
+/** The variables that ingress-nginx uses to route a request. Setting one of them can change where the request goes. */
 const routingVariable = /^\$(proxy_|pass_|service_|best_http_host|target|namespace|ingress_name|location_path|args$)/;
 
-/** Whether a backend may rely on this request header being overwritten or removed, because it identifies the client. */
+/**
+ * True if setting this request header may be a security measure: the header identifies the client, or the empty value
+ * removes it. If such a directive were ignored, a client could forge the header.
+ */
 export function isSecurityHeader(name: string, value: string): boolean {
   return !transportHeader.test(name) && (value === "" || identityHeader.test(name) || identityVariable.test(value));
 }
 
 function isHarmless({ name, args, block }: Directive): boolean {
-  // A `location` block is never harmless, because even an empty block stops requests for its path from reaching the
-  // backend.
+  // Only an `if` block can be safe to ignore. Even an empty `location` block stops requests for its path from reaching
+  // the backend.
   if (block !== undefined) return name === "if" && block.every(isHarmless);
   const [first = "", second = ""] = args;
   if (name === "proxy_set_header" || name === "grpc_set_header") return !isSecurityHeader(first, second);
@@ -91,7 +94,7 @@ function isHarmless({ name, args, block }: Directive): boolean {
   );
 }
 
-/** Why the snippet may restrict access, or undefined if all its directives are known to be harmless. */
+/** Returns why the snippet may restrict access, or undefined if all of its directives are safe to ignore. */
 export function snippetRisk(text: string): string | undefined {
   const directives = parseSnippet(text);
   if (directives === undefined) return "it cannot be parsed";

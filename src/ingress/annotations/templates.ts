@@ -28,8 +28,8 @@ const requestVariables = new Map<string, RequestVariable>([
 ]);
 
 /**
- * A pattern for `split`, which then returns literals at even indexes and variables at odd indexes. "$12" is "$1"
- * followed by "2".
+ * Matches a variable. Splitting a text with this pattern gives literals at even indexes and variables at odd indexes.
+ * As in nginx, a capture group's number has only one digit, so "$12" is "$1" followed by "2".
  */
 const variablePattern = /(\$(?:\d|\{\w+\}|\w*))/;
 const nameOf = (variable: string) => variable.replace(/[${}]/g, "").toLowerCase();
@@ -61,7 +61,7 @@ export function takeTemplate(
   return undefined;
 }
 
-/** Parses a value that `takeTemplate` returned. */
+/** Parses a value that `readTemplateAnnotation` returned. */
 export function templateOf(text: string, rule: RuleVariables): HttpTemplate {
   const parts = text.split(variablePattern).map((part, at) => {
     if (at % 2 === 0) return part;

@@ -14,7 +14,10 @@ export interface Schemes {
 const httpEntryPoints = ["web", "http"];
 const httpsEntryPoints = ["websecure", "https"];
 
-/** Returns all annotation names for one setting: with Traefik's prefix, with the generic prefix, and as a label. */
+/**
+ * Returns the three spellings of a setting: with Traefik's prefix, with the generic prefix, and in Traefik 1's dotted
+ * label syntax.
+ */
 const annotationNamesFor = (name: string, label: string) => [
   traefikPrefix + name,
   `ingress.kubernetes.io/${name}`,
@@ -28,8 +31,8 @@ const redirectNames = annotationNamesFor("redirect-entry-point", "traefik.fronte
 const tlsAnnotation = `${traefikPrefix}router.tls`;
 
 /**
- * Returns the schemes on which the Ingress is served. At least one is always true. Even an Ingress that only returns
- * 503 needs routes, or its paths would fall through to other Ingresses.
+ * Returns the schemes on which the Ingress is served. At least one scheme is always enabled, even if the Ingress will
+ * only respond with 503. If it had no routes at all, its requests would fall through to other Ingresses.
  */
 export function servedSchemes(annotations: Annotations): Schemes {
   let schemes = { http: !requiresTls(annotations), https: true };

@@ -15,7 +15,10 @@ const schemes = ["http", "https", "h2c"] as const;
 const sameSiteValues = ["None", "Lax", "Strict"] as const;
 const stickyAnnotation = `${traefikPrefix}service.sticky.cookie`;
 
-/** The backend's fields that Traefik derives from the Service. The Ingress's `backend-protocol` takes precedence. */
+/**
+ * Returns the backend settings that Traefik would derive from the Service. The Ingress's `backend-protocol` takes
+ * precedence. If the Service has access control that cannot be enforced, the backend is "closed": it responds with 503.
+ */
 export function traefikBackend({ service, port }: ResolvedPort, context: AnnotationContext): Overrides {
   const { ingress } = context;
   if (classNameOf(ingress) === "nginx") return {};

@@ -22,8 +22,8 @@ import { type LiveListener, listenersOf } from "./listeners.ts";
 
 export interface Attachment {
   /**
-   * The listeners that the route attaches to, each with the hostnames that match both the listener and the route. ""
-   * means every host.
+   * The listeners that the route attaches to. `hosts` is the intersection of the listener's hostname and the route's
+   * hostnames. An empty string in `hosts` matches every host.
    */
   readonly listeners: readonly { readonly listener: LiveListener; readonly hosts: readonly string[] }[];
   readonly accepted: GatewayCondition;
@@ -129,7 +129,10 @@ function intersectHosts(a: string, b: string): string | undefined {
   return coversHost(b, a) ? a : undefined;
 }
 
-/** Finds the listeners that one of a route's parentRefs attaches it to, or the reason why there are none. */
+/**
+ * Resolves one parentRef of a route to listeners. If no listener accepts the route, the Accepted condition gives the
+ * reason.
+ */
 function attach(
   { kind, route }: TypedRoute,
   parent: DeepReadonly<ParentRef>,

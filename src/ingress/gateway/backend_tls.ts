@@ -51,7 +51,10 @@ export class BackendTlsPolicies {
     readonly { readonly policy: Policy; readonly sectionName: string | undefined }[]
   >;
   readonly #resolved = new Map<Policy, ResolvedPolicy>();
-  /** For each policy and Gateway, the `isApplied` values that were passed to `recordUse`. */
+  /**
+   * Records whether each policy applies to the routes of each Gateway. The set contains both true and false if the
+   * policy applies to only some of those routes.
+   */
   readonly #uses = new Map<Policy, Map<Observed<Gateway>, Set<boolean>>>();
 
   constructor(objects: GatewayObjects) {
@@ -76,8 +79,8 @@ export class BackendTlsPolicies {
   }
 
   /**
-   * Records that a route of `gateway` uses the target. `isApplied` says whether policies apply to that route. Policies
-   * do not apply to a route that forwards the client's bytes unchanged.
+   * Records that a route of `gateway` sends traffic to the target. `isApplied` is false for TCP, UDP and TLS
+   * passthrough routes, because a BackendTLSPolicy has no effect on them.
    */
   recordUse({ namespace, name }: PolicyTarget, gateway: Observed<Gateway>, isApplied: boolean): void {
     for (const { policy } of this.#byService.get(`${namespace}/${name}`) ?? []) {

@@ -7,10 +7,11 @@ import type { PolicyTarget } from "./backend_tls.ts";
 import { falseCondition, type GatewayCondition, type GatewayObjects } from "./gateway_objects.ts";
 import { isGranted } from "./grants.ts";
 
-/** The route that refers to Services, and the protocol to use if a Service does not specify one. */
+/** The route whose backend references are being resolved. */
 export interface ReferringRoute {
   readonly kind: string;
   readonly namespace: string;
+  /** The protocol to use if the Service port does not specify one. */
   readonly protocol: HttpBackend["protocol"];
   /** Returns the TLS settings that the BackendTLSPolicies specify for a Service port. */
   tlsFor(target: PolicyTarget): HttpBackend["tls"] | "invalid";
@@ -66,7 +67,8 @@ export function backendOf(
     referrer.kind === "UDPRoute" ? "UDP" : "TCP",
   );
   if ("problem" in found) return reportInvalid("BackendNotFound", found.problem);
-  // An ExternalName could reach another namespace without a ReferenceGrant, so the Gateway API advises against it.
+  // Reject ExternalName Services, as the Gateway API recommends. They could reach another namespace without a
+  // ReferenceGrant.
   if (found.service.spec.type === "ExternalName")
     return reportInvalid(
       "BackendNotFound",
@@ -88,7 +90,10 @@ export function backendOf(
   };
 }
 
-/** Resolves the weighted backends. An invalid reference keeps its weight, and responds with 500. */
+/**
+ * Resolves the weighted backends. An invalid reference still gets its share of the requests, and those requests fail
+ * with 500.
+ */
 export function backendsOf(
   refs: readonly DeepReadonly<BackendRef>[],
   filtersOf: (ref: DeepReadonly<BackendRef>) => readonly HttpFilter[],

@@ -31,8 +31,8 @@ export interface GatewayObjects extends ServiceObjects {
   /** The hosts for which Ingresses terminate TLS on port 443. */
   readonly ingressTlsHosts?: ReadonlySet<string>;
   /**
-   * Returns the problem that keeps clients from reaching the port, if any. This method is set only on the leader, and
-   * affects only statuses.
+   * Returns why clients cannot reach the port, or undefined if they can. It is used only to compute statuses, so only
+   * the leader provides it.
    */
   portProblem?(port: GatewayPort): PortProblem | undefined;
   /**
@@ -40,7 +40,10 @@ export interface GatewayObjects extends ServiceObjects {
    * This affects only statuses.
    */
   readonly outdatedNodes?: readonly string[];
-  /** If true, Gateways are served only through their Services. The nodes do not open the listeners' ports. */
+  /**
+   * True if the cluster has a pool of load balancer addresses. Each Gateway is then reached through its own
+   * LoadBalancer Service, and the listeners' ports are not opened on the nodes.
+   */
   readonly hasAddressPool?: boolean;
   configMap?(namespace: string, name: string): Observed<ConfigMap> | undefined;
   readonly grants: readonly Observed<ReferenceGrant>[];
@@ -96,7 +99,7 @@ export const falseCondition = (type: string, reason: string, message: string): G
   message,
 });
 
-/** Adds a remark about a setting that has no effect, without changing the condition's status. */
+/** Appends a note to the condition's message, for example that a setting has no effect. The status does not change. */
 export function withRemark(condition: GatewayCondition, remark: string | undefined): GatewayCondition {
   return remark === undefined
     ? condition

@@ -23,8 +23,8 @@ import { type GatewayReport, gatewayReport } from "./reports.ts";
 import { resolveCertificate } from "./tls_references.ts";
 
 /**
- * A TCP or UDP listener. The Service that exposes its port forwards to `backends` instead of to the Service's own
- * endpoints.
+ * The port of a TCP or UDP listener. Wherry exposes the port through a LoadBalancer Service, and forwards that
+ * Service's traffic to `backends`.
  */
 export interface ForwardedPort {
   /**
@@ -54,7 +54,7 @@ export interface GatewayRoutes {
   readonly policies: readonly PolicyReport[];
   /** The Gateways and ListenerSets that declare the programmed listeners. */
   readonly parents: readonly { readonly kind: string; readonly parent: LiveListener["parent"] }[];
-  /** The TLSRoute that each list of backends comes from, as "kind/namespace/name". */
+  /** Maps the backend list of each TLSRoute to that route's "kind/namespace/name". */
   readonly streamSources: ReadonlyMap<readonly HttpBackend[], string>;
 }
 
@@ -159,9 +159,9 @@ function forwardedPort(listener: LiveListener, { streams }: Placements): Forward
 }
 
 /**
- * Groups listeners by `nodePort`, the port on which the ingress proxy listens. Gateways share it with each other and
- * with Ingresses. Ports 80 and 443 are always HTTP and HTTPS, and any other port has the protocol of its oldest
- * Gateway. Listeners with a different protocol are rejected.
+ * Groups listeners by `nodePort`, the port on which the ingress proxy listens. Several Gateways and Ingresses can share
+ * a port, but they must use the same protocol. Port 80 is always HTTP, and port 443 is always HTTPS. On any other port,
+ * the oldest Gateway decides. A listener with a different protocol is rejected.
  */
 function groupByPort(listeners: readonly LiveListener[]) {
   const listenersByPort = new Map<number, LiveListener[]>();
@@ -204,7 +204,10 @@ function clientCertificatesOf(gateways: readonly ServedGateway[], objects: Gatew
   return { ids, problems, certificates: [...certificates.values()] };
 }
 
-/** The listeners' certificates in order of precedence, because the first match is used. */
+/**
+ * Returns the listeners' certificates, highest precedence first. The order matters because the proxy uses the first
+ * matching certificate.
+ */
 function certificatesOf(listeners: readonly LiveListener[]): OfferedCertificate[] {
   const offersOf = ({ id, parent, gateway, hostname, certificates }: LiveListener) =>
     certificates.map(({ certificate, key, names }) => ({

@@ -3,8 +3,8 @@ import type { Observed } from "../../kinds/kind.ts";
 import type { ServiceObjects } from "../service_backends.ts";
 
 /**
- * The name of the LoadBalancer Service that gives a Gateway a dedicated address. It is used if there is an address
- * pool.
+ * The name of the LoadBalancer Service that gives a Gateway a dedicated address. This Service is used if the cluster
+ * has a pool of load balancer addresses.
  */
 export function gatewayServiceName({ metadata: { name, uid } }: Observed<Gateway>): string {
   return `gateway-${name.slice(0, 40).replace(/[^a-z0-9]+/g, "-")}-${uid.slice(0, 8)}`;

@@ -30,9 +30,11 @@ export interface LiveListener extends GatewayPort {
   readonly hostname: string;
   readonly isPassthrough: boolean;
   /**
-   * True while the Gateway's Service has no node port for this listener. This state occurs only with a load balancer
-   * address pool. The proxy must not open the listener in this state, because `nodePort` is then just the listener's
-   * own port. That port would be opened on every node address, and may belong to another Gateway.
+   * True while the Gateway's LoadBalancer Service has no node port for this listener yet. Always false without a load
+   * balancer address pool.
+   *
+   * The proxy must not open a waiting listener. Its `nodePort` is only a placeholder (the port from the spec), and
+   * another Gateway may be using that port on the nodes.
    */
   readonly awaitsService: boolean;
   /** The route kinds that the listener accepts. */
@@ -56,8 +58,8 @@ const routeKinds: ReadonlyMap<string, readonly string[]> = new Map([
 ]);
 
 /**
- * Maps a protocol to the value that listeners must have in common to share a port. HTTPS and TLS can share a port,
- * because the client's SNI distinguishes them.
+ * Listeners can share a port only if they have the same protocol family. HTTPS and TLS are one family, because the
+ * client's SNI distinguishes them.
  */
 export const portProtocol = (protocol: string): string => (protocol === "TLS" ? "HTTPS" : protocol);
 
@@ -115,8 +117,8 @@ export function listenersOf(
       kinds,
       certificates,
       clientValidation: filter,
-      // Ignore a missing CA here. Hostname ownership depends on `isAccepted`, and is computed without reading the
-      // ConfigMaps that hold the CAs.
+      // `isAccepted` deliberately ignores a missing CA. It is also used to decide which namespace owns a hostname, and
+      // that code does not load the CA ConfigMaps.
       isAccepted: (unsupportedProblem ?? conflict) === undefined,
       isProgrammed,
       conditions: [
@@ -148,7 +150,7 @@ function unsupportedSetting({ protocol, filters = [] }: Spec): GatewayCondition 
       `protocol ${protocol} is not supported: use one of ${supportedProtocols}`,
     );
   }
-  // A filter can be access control, so the listener must not be served without it.
+  // Reject a listener that has filters. Ignoring them would be unsafe, because a filter may enforce access control.
   return filters.length > 0
     ? falseCondition("Accepted", "UnsupportedValue", "listener filters are not supported")
     : undefined;
@@ -217,6 +219,7 @@ function clientValidationOf(
   if (protocol !== "HTTPS" || validation === undefined) return {};
   const from = { kind: "Gateway", namespace };
   const { ca, problem } = resolveCas(from, validation.caCertificateRefs, "InvalidCACertificateKind", objects);
+  // `verify: "any"` admits every client, with or without a valid certificate.
   const mode =
     validation.mode === "AllowInsecureFallback"
       ? ({ verify: "any" } as const)

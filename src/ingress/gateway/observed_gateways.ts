@@ -41,15 +41,15 @@ export class ObservedGateways {
     this.#httpRoutes = watch(httpRouteKind);
     this.#grpcRoutes = watch(grpcRouteKind);
     this.#grants = watch(referenceGrantKind);
-    // These kinds may be missing: earlier Wherry releases do not serve them, and older Gateway API CRDs have no v1 for
-    // them. Their informers are optional, so that the other routes do not wait for them to sync.
+    // Make these informers optional, so that `synced` resolves even if their kinds are not served. Earlier Wherry
+    // releases lack these kinds, and older Gateway API CRDs have no v1 version of them.
     this.#tlsRoutes = watch(tlsRouteKind).makeOptional();
     this.#tcpRoutes = watch(tcpRouteKind).makeOptional();
     this.#udpRoutes = watch(udpRouteKind).makeOptional();
     this.#listenerSets = watch(listenerSetKind).makeOptional();
     this.#backendTlsPolicies = watch(backendTlsPolicyKind).makeOptional();
     this.#namespaces = informers.of(namespaceKind);
-    // Listeners may choose namespaces by their labels.
+    // React to label changes, because a listener's allowedRoutes can select namespaces by label.
     this.#namespaces.on({
       update: ({ metadata }, { metadata: old }) =>
         JSON.stringify(metadata.labels) !== JSON.stringify(old.labels) && onChange(),

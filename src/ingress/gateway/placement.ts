@@ -44,9 +44,11 @@ export class Placements {
   readonly streams: ListenerStream[] = [];
   readonly policies: BackendTlsPolicies;
   readonly #routesByListener = new Map<LiveListener, Set<string>>();
-  /** The hosts of the HTTP routes, as "NODE-PORT HOST". */
+  /** The hosts of HTTPRoutes and GRPCRoutes, as "<node port> <host>". */
   readonly #httpHosts = new Set<string>();
-  /** The UID of the TLS, TCP or UDP route that gets the traffic, keyed by "LISTENER DECLARED-HOST". */
+  /**
+   * Maps "<listener ID> <hostname in the route's spec>" to the UID of the TLS, TCP or UDP route that gets that traffic.
+   */
   readonly #streamOwners = new Map<string, string>();
   readonly #objects: GatewayObjects;
   readonly #owners: HostOwners;
@@ -136,8 +138,9 @@ export class Placements {
   }
 
   /**
-   * Checks whether a rule without a host would capture requests for a path that another namespace owns. If so, returns
-   * the claim that identifies that path (see owners/hostless_paths.ts).
+   * Checks a rule that has no host. Such rules share one URL space, in which a path belongs to the first namespace that
+   * claims it (see owners/hostless_paths.ts). If the rule could match another namespace's path, returns the claim for
+   * that path.
    */
   #conflictingPathClaim(
     namespace: string,
@@ -159,7 +162,7 @@ export class Placements {
     if (!this.#owners.allows(namespace, host, id))
       return { reason: hostTakenReason, message: this.#owners.rejectionMessage(namespace, host) };
     if (kind !== "TLSRoute") return undefined;
-    // Reject a TLSRoute for a host that an Ingress or HTTP route serves over HTTPS, because it would bypass their
+    // Reject a TLSRoute if an Ingress or HTTP route already serves the host over HTTPS. The TLSRoute would bypass their
     // access control.
     const isHttps =
       this.#httpHosts.has(`${nodePort} ${host}`) || (nodePort === 443 && this.#objects.ingressTlsHosts?.has(host));

@@ -4,7 +4,7 @@ import { type HostOwners, namespaceOfRoute } from "../owners/host_owners.ts";
 import { coversHost } from "./attachment.ts";
 import type { LiveListener } from "./listeners.ts";
 
-/** The assignment of a route to a listener, for one hostname that both match. */
+/** Assigns a route to a listener for one host. The host matches both the route's and the listener's hostnames. */
 export interface Placement {
   readonly listener: LiveListener;
   readonly host: string;
@@ -28,9 +28,10 @@ const wildcardRank = (host: string) => (host === "" ? 2 : host.startsWith("*.") 
 export const bySpecificity = (a: string, b: string) => wildcardRank(a) - wildcardRank(b) || b.length - a.length;
 
 /**
- * Returns, for each Gateway, the listener whose hostname best matches `name`. Skips a wildcard listener from a
- * ListenerSet whose namespace may not serve the host. Such a listener would hide the routes of the namespace that owns
- * the host.
+ * Returns, for each Gateway, the listener whose hostname best matches `name`.
+ *
+ * Each host is owned by one namespace. A ListenerSet's listener is skipped if its namespace may not serve the host,
+ * because that listener would hide the owner's routes.
  */
 function bestListeners(listeners: readonly LiveListener[], name: string, owners: HostOwners): Set<LiveListener> {
   const bestByGateway = new Map<string, LiveListener>();
@@ -48,7 +49,7 @@ function bestListeners(listeners: readonly LiveListener[], name: string, owners:
 
 /**
  * Builds the per-host routing tables for one port. For each host, only a Gateway's best-matching listener applies.
- * Gateways share the node's address, so their routes are merged into one table. `placements` must be sorted oldest
+ * Gateways share the node's address, so their routes are merged into one table. `assignments` must be sorted oldest
  * first.
  */
 export function gatewayHosts(
@@ -65,8 +66,8 @@ export function gatewayHosts(
     placements.filter((placement) => !isWildcard(placement)),
     ({ host }) => host,
   );
-  // Also consider hosts that a namespace owns but that have no routes on this port. Such a host gets a separate table
-  // if its requests would otherwise fall through to another namespace's wildcard routes.
+  // Also check owned hosts that have no routes on this port. If another namespace's wildcard route would match such a
+  // host, the host gets its own table without that route.
   return [...new Set([...names, ...owners.hosts()])].sort().flatMap((name) => {
     const applicableListeners = bestListeners(httpListeners, name, owners);
     const matchingRoutes = [...(exactRoutesByHost.get(name) ?? []), ...wildcardRoutes].filter(
@@ -89,8 +90,8 @@ const byPrecedence = (a: Placement, b: Placement) =>
   bySpecificity(a.host, b.host) || bySpecificity(a.declaredHost, b.declaredHost);
 
 /**
- * Builds the SNI table for one port's TLSRoutes. `placements` must be sorted oldest first. The table also has entries
- * for the hostnames of other listeners and namespaces, so that a wildcard route does not capture them.
+ * Builds the SNI table for one port's TLSRoutes. `assignments` must be sorted oldest first. A wildcard TLSRoute must
+ * not capture hosts that belong to other listeners or namespaces, so those hosts get explicit "https" entries.
  */
 export function tlsRoutesOf(
   listeners: readonly LiveListener[],

@@ -35,7 +35,7 @@ export interface GatewayReport extends ParentReport {
 export interface ReportSources {
   attachedRoutes(listener: LiveListener): number;
   portProblem(listener: LiveListener): PortProblem | undefined;
-  /** Why the client certificate that the Gateway presents to backends cannot be used. */
+  /** Set if the Gateway's client certificate for backend connections cannot be used. */
   readonly clientCertificateProblem: GatewayCondition | undefined;
 }
 
@@ -90,8 +90,8 @@ export function gatewayReport({ gateway, sets, listeners }: ServedGateway, sourc
 }
 
 /**
- * The type of the condition that warns that clients without a valid certificate are admitted. It is omitted instead of
- * being set to False.
+ * The condition type that warns about accepting clients without a valid certificate. The condition is either True or
+ * absent, never False.
  */
 export const insecureValidationType = "InsecureFrontendValidationMode";
 

@@ -27,8 +27,8 @@ type TlsFor = ReferringRoute["tlsFor"];
 /** The delay between retries if the rule specifies none. */
 const defaultBackoffMs = 25;
 /**
- * The maximum number of retries. The Gateway API sets no limit, so one request could otherwise keep hitting a failing
- * backend for as long as its client waits.
+ * The maximum number of retries. The Gateway API sets no limit. Without this limit, one request could retry a failing
+ * backend for as long as the client waits.
  */
 const maxRetries = 10;
 
@@ -99,7 +99,8 @@ function readRules(
     const commonFields = {
       key: `${kind.toLowerCase()}/${namespace}/${name}/${index}`,
       ...(filters === undefined || filters.length === 0 ? {} : { filters }),
-      // A rule must not be served without one of its filters. With no backends, it responds with 500.
+      // If a filter is unsupported, drop the backends, so that the rule responds with 500 instead of skipping the
+      // filter.
       backends: filters === undefined ? [] : backends,
       ...(requestTimeoutMs === undefined ? {} : { requestTimeoutMs }),
       ...(responseTimeoutMs === undefined ? {} : { responseTimeoutMs }),
@@ -124,6 +125,7 @@ function retryPolicyOf({ attempts = 1, codes = [], backoff }: NonNullable<Rule["
 function regexProblems({ path, headers = [], query = [] }: RequestMatch): GatewayCondition[] {
   return [path, ...headers, ...query].flatMap((match) => {
     if (match.type !== "regex") return [];
+    // A path pattern is anchored only at the start. A header or query pattern must match the whole value.
     const plan = planRegex(match.value, match === path ? "start" : "whole");
     if (!("problem" in plan)) return [];
     return [

@@ -66,8 +66,8 @@ function translate(objects: Partial<GatewayObjects>, ingressHosts: string[] = []
     configMap: (_namespace, name) => (name === "ca" ? ca : undefined),
     ...objects,
   };
-  // The marker namespace needs a host ownership record. Without it, the cluster counts as just upgraded from a release
-  // without host ownership, and namespaces may share hosts.
+  // Turn on host ownership, which restricts each hostname to one namespace. It is enforced only once the marker
+  // namespace (kube-system) has an ownership record.
   const annotations = { [hostRecordAnnotation]: formatHostRecord("uid", new Map()) };
   const marker = stored<Namespace>({ metadata: { name: markerNamespace, uid: "uid", annotations } });
   return gatewayRoutes(all, new HostOwners(gatewayClaims(all), [marker]), ingressHosts);
@@ -274,8 +274,9 @@ test("statuses list the nodes that run a release too old for a feature", () => {
 });
 
 test.each([true, false])("a Gateway does not get another Gateway's node port (pool: %p)", (hasAddressPool) => {
-  // With an address pool, the Service of Gateway "team" does not exist yet. Without a pool, Gateway "shop" gets no
-  // dedicated Service, and a user's Service has taken that name.
+  // Gateway "team" listens on port 31000. A Service that is named after Gateway "shop" has 31000 as its node port.
+  // - With an address pool, that Service belongs to "shop", so "shop" gets the port. "team" has no Service yet.
+  // - Without a pool, that Service is a user's and merely has the same name, so "team" gets the port.
   const [shop, team] = [gatewayOf("shop", [{}]), gatewayOf("team", [{ port: 31000 }, { port: 8088 }])];
   const service = stored<Service>({ metadata: { name: "any" }, spec: { ports: [{ port: 80, nodePort: 31000 }] } });
   const cluster = clusterOf([]);

@@ -24,7 +24,10 @@ function missingGrant(from: Referrer, kind: string, ref: Ref, objects: GatewayOb
   return falseCondition("ResolvedRefs", "RefNotPermitted", message);
 }
 
-/** Resolves a reference to a TLS Secret. If the reference is invalid, returns a condition with `reason` instead. */
+/**
+ * Resolves a reference to a TLS Secret. If the reference is invalid, returns a condition with the reason
+ * `invalidReason` instead.
+ */
 export function resolveCertificate(
   from: Referrer,
   ref: Ref,

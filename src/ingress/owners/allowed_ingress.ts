@@ -8,8 +8,8 @@ export interface AllowedIngress {
   /** The Ingress without the rules for rejected hosts. Undefined if no rule is left. */
   readonly allowed: Observed<Ingress> | undefined;
   /**
-   * The hosts of the rejected rules. A rule without a host is listed by its rejected paths, encoded as in
-   * hostless_paths.ts.
+   * The hosts of the rejected rules. For a rule without a host, the list has a "path claim" for each rejected path: a
+   * pseudo-hostname such as "app.no-host.(path)" for /app.
    */
   readonly rejectedRules: readonly string[];
   /** The rejected hosts that appear only under `tls`. */

@@ -1,4 +1,8 @@
-/** Pure functions that list the hostnames that Ingresses, Gateways and routes use. */
+/**
+ * Lists the hostname "claims" of Ingresses, Gateways and routes. A claim records that a namespace uses a hostname, and
+ * `HostOwners` picks each hostname's owner from the claims. A "secondary" claim, such as a canary's, ranks below a
+ * "route" claim. Does no I/O.
+ */
 
 import { consoleHosts } from "../../additions/wherry_api/networking/console_ingress.ts";
 import { shareHostsAnnotation } from "../../additions/wherry_api/networking/host_record.ts";
@@ -66,8 +70,8 @@ function claimsOfIngress(ingress: Observed<Ingress>): HostClaim[] {
 }
 
 /**
- * Returns the hostname claims of Gateway API objects. A listener's hostname is claimed by its Gateway or ListenerSet. A
- * narrower hostname is claimed by the route that specifies it.
+ * Returns the hostname claims of Gateway API objects. A listener's hostname is claimed by its Gateway or ListenerSet.
+ * If a route names a more specific hostname than its listener, the route claims that hostname.
  */
 export function gatewayClaims(objects: Omit<GatewayObjects, "service" | "slices" | "secret">): HostClaim[] {
   const objectsWithoutBackends = { ...objects, service: () => undefined, slices: () => [], secret: () => undefined };
@@ -84,8 +88,8 @@ export function gatewayClaims(objects: Omit<GatewayObjects, "service" | "slices"
       for (const host of hosts) {
         const kind = host === listener.hostname ? "secondary" : "route";
         claims.push({ ...claim(host, kind), isMultiLabel: true, listener: listener.id });
-        // Attribute a path to the Gateway instead of to the listener. Otherwise, a redirect to HTTPS on one listener
-        // would block routes on the Gateway's other listeners from using the same path.
+        // For a path claim, set `listener` to the Gateway's UID, so that all of the Gateway's listeners share the
+        // claim. Otherwise, an HTTPS redirect on one listener would block the same path on the other listeners.
         for (const path of host === "" && !objects.hasAddressPool ? pathsOf(attachedRoute, objectsWithoutBackends) : [])
           claims.push({ ...claim(pathClaim(path, listener.port), "route"), listener: listener.gateway.metadata.uid });
       }

@@ -19,9 +19,9 @@ export interface HostClaim {
   /** The hostname, in lower case. "" means every host, in which case ownership is per path (see hostless_paths.ts). */
   readonly host: string;
   /**
-   * How the object uses the host. "secondary" is a use that adds to another route, such as a canary or an ACME solver.
-   * If a host has no recorded owner, the kind that comes first in `claimKinds` wins. A certificate alone never makes
-   * its namespace the owner.
+   * How the object uses the host. "console" is Wherry's web console. "secondary" is an addition to another route, such
+   * as a canary or an ACME solver. If a host has no recorded owner, claims are ranked in the order of `claimKinds`. A
+   * "certificate" claim never makes its namespace the owner.
    */
   readonly kind: (typeof claimKinds)[number];
   /** A sort key that puts the claims of older objects first. */
@@ -39,8 +39,8 @@ const claimKinds = ["console", "route", "secondary", "certificate"] as const;
 export const defaultBackendClaim = "(default backend)";
 
 /**
- * The namespace whose ownership record the leader writes last. After an upgrade from a release without records, a
- * record on this namespace shows that all existing host sharing has been recorded.
+ * The leader writes this namespace's ownership record last, so the record marks the end of an upgrade from a release
+ * without records. Until the marker exists, namespaces may share any host, as they could in that release.
  */
 export const markerNamespace = "kube-system";
 
@@ -48,20 +48,21 @@ interface Ownership {
   readonly owner: string;
   readonly isMultiLabel: boolean;
   /**
-   * The listeners through which the owner serves the host. Any namespace that such a listener admits may use the host
-   * on that listener.
+   * The Gateway listeners through which the owner serves the host. Other namespaces may also use the host on these
+   * listeners, subject to the listeners' allowedRoutes.
    */
   readonly listeners: ReadonlySet<string>;
   /** The namespaces listed in the owner's sharing annotation. Undefined if the owner has no such annotation. */
   readonly sharedWith: ReadonlySet<string> | undefined;
   /**
-   * The roles that other namespaces retain without the owner's permission, such as from before an upgrade, keyed by
-   * namespace.
+   * The namespaces that may keep using the host without the owner's permission, for example because they used it before
+   * an upgrade. The role "kept" allows any rule. The role "fallback" allows only wildcards, host-less rules and default
+   * backends.
    */
   readonly inheritedRoles: Map<string, HostRole>;
   /**
-   * The recorded owner, if that namespace does not currently use the host. In that case, `owner` may be a guest
-   * namespace that acts as the owner in the meantime.
+   * The recorded owner. Set only while that namespace does not use the host. A guest may then stand in for it as
+   * `owner`.
    */
   readonly absentOwner: string | undefined;
 }
@@ -114,9 +115,8 @@ export class HostOwners {
   }
 
   /**
-   * Finds a path on `port` that another namespace owns through a host-less rule, and returns the path's
-   * pseudo-hostname. If there is such a path, `namespace` may not use a host-less regular expression that could match
-   * it.
+   * Finds a host-less path on `port` that `namespace` may not serve, and returns the path's pseudo-hostname. Callers
+   * use this to reject a host-less regular expression, which could match that path.
    */
   foreignPath(namespace: string, port = 80, listener?: string): string | undefined {
     return [...this.#byHost.keys()].find(
@@ -152,7 +152,7 @@ export class HostOwners {
     );
   }
 
-  /** Whether a host-wide setting in namespace `from` applies to the routes that namespace `to` has on `host`. */
+  /** True if a host-wide annotation from `settingNamespace` applies to the routes of `routeNamespace` on `host`. */
   hostSettingsApply(from: string, to: string, host: string): boolean {
     return from === to || this.ownerOf(host) === from;
   }
@@ -226,8 +226,8 @@ export class HostOwners {
   }
 
   /**
-   * Preserves the host sharing of an earlier release, so that every namespace keeps the routes that were served for it.
-   * Used only until the first records are written.
+   * Lets every namespace keep the hosts that it used before the upgrade to a release with host ownership. Used only
+   * until the first records are written.
    */
   #keepSharing(claims: readonly HostClaim[]): void {
     const grant = (host: string | undefined, namespace: string, role: HostRole) => {

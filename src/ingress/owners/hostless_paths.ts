@@ -1,7 +1,8 @@
 /**
- * Ownership of Ingress and Gateway rules that have no host. Such a rule claims the first segment of its path. The claim
- * is recorded as a pseudo-hostname: "/app" becomes "app.no-host.(path)", and "/" becomes the wildcard
- * "*.no-host.(path)". Ports 80 and 443 share their claims. Every other port has separate claims.
+ * Defines how namespaces own the paths of Ingress and Gateway rules that have no host. Such a rule claims the first
+ * segment of its path for its namespace. To reuse the ownership logic for hostnames, the claim is encoded as a
+ * pseudo-hostname: "/app" becomes "app.no-host.(path)", and "/" becomes the wildcard "*.no-host.(path)". Ports 80 and
+ * 443 share their claims. Every other port has separate claims.
  */
 const suffix = ".no-host.(path)";
 
@@ -24,7 +25,7 @@ export function describePathClaim(name: string): string {
 }
 
 /**
- * Whether a regular expression can match only paths whose first segment is the pattern's first segment, as "/app/.*"
- * and "/app(/|$)(.*)" do.
+ * True if a regular expression starts with a literal path segment, and cannot match anything outside it. Examples:
+ * "/app/.*" and "/app(/|$)(.*)".
  */
 export const staysInSegment = (regex: string): boolean => /^\/[\w-]+((\/|\(\/\|\$\))([^|?*{][^|]*)?)?$/.test(regex);

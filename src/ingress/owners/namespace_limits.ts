@@ -9,8 +9,8 @@ import { classify } from "../annotations/catalog.ts";
 /** The maximum number of routes per namespace. Ingresses and Gateway API routes are counted separately. */
 export const maxRoutes = 10_000;
 /**
- * A route counts as one additional route for every 2 KiB of its Ingress's annotations, because each route holds a copy
- * of those settings.
+ * Large annotations count towards the limit, because each route holds a copy of them. Every 2 KiB of annotations adds 1
+ * to the cost of each route of the Ingress.
  */
 const bytesPerRoute = 2048;
 
@@ -74,8 +74,8 @@ export function oversizedIngresses(served: readonly Observed<Ingress>[]): Readon
     const sizes = ingresses.map(sizeOf).sort((a, b) => a.total - b.total || (a.ageSortKey < b.ageSortKey ? -1 : 1));
     const dropped = sizes.filter(({ rules }) => !count.tryAdd(rules));
     for (const { ingress } of dropped) oversized.add(ingress);
-    // If a dropped Ingress had access control, also drop the Ingresses that overlap its hosts. Those Ingresses could
-    // otherwise serve the dropped Ingress's paths without access control.
+    // If a dropped Ingress had access control, also drop the others that match its hosts. Otherwise, requests for the
+    // protected paths could fall through to an unprotected route.
     const protectedHosts = new Set(
       dropped.flatMap(({ rules, hasAccessControl }) => (hasAccessControl ? rules.map(({ host }) => host) : [])),
     );

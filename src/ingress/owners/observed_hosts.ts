@@ -10,7 +10,10 @@ import { onSpecChange } from "../spec_changes.ts";
 import { gatewayClaims, ingressClaims } from "./host_claims.ts";
 import { HostOwners } from "./host_owners.ts";
 
-/** Watches the objects that use hostnames, and the ownership records on Namespaces. */
+/**
+ * Watches Ingresses, Gateways and routes to work out which namespace owns each hostname. Also watches Namespaces, whose
+ * annotations record the existing owners.
+ */
 export class ObservedHosts {
   readonly ingresses: Informer<Ingress>;
   readonly classes: Informer<IngressClass>;
@@ -43,8 +46,8 @@ export class ObservedHosts {
   }
 
   /**
-   * Returns the current ownership. `hasAddressPool` affects only paths, not hostnames: with an address pool, Gateways
-   * claim no paths.
+   * Returns the current owners of hostnames and of host-less paths. With a load balancer address pool
+   * (`hasAddressPool`), each Gateway has its own address, so its routes do not compete for paths.
    */
   owners(hasAddressPool = false): HostOwners {
     if (hasAddressPool !== this.#hadAddressPool) this.#owners = undefined;

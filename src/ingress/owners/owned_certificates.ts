@@ -11,14 +11,14 @@ export interface OfferedCertificate extends HttpCertificate {
 }
 
 /**
- * Chooses a certificate for each host: the one from the namespace that owns the host, or else the first permitted
- * offer. In the result, exact names come before wildcards.
+ * Chooses a certificate for each host. A certificate from the namespace that owns the host is preferred. Otherwise, the
+ * first certificate from a namespace that may serve the host is used. In the result, exact names come before wildcards.
  */
 export function ownedCertificates(offers: readonly OfferedCertificate[], owners: HostOwners): HttpCertificate[] {
   return chosenCertificates(offers, owners).map(({ served }) => served);
 }
 
-/** Returns the certificates of `ownedCertificates` in the same order, each with the offer that it comes from. */
+/** Like `chooseCertificates`, but also returns the offer that each certificate comes from. */
 export function chosenCertificates(
   offers: readonly OfferedCertificate[],
   owners: HostOwners,

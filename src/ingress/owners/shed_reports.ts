@@ -1,6 +1,6 @@
 /**
- * Reports the objects that are dropped ("shed") for exceeding the size limit (see state_budget.ts), through Ingress
- * events and Gateway API statuses.
+ * The ingress proxy's state has a size limit (see state_budget.ts). Objects that do not fit are "shed": they are not
+ * served. This file reports shed objects in events and in Gateway API statuses.
  */
 import { tooLargeReason } from "../../additions/wherry_api/networking/host_record.ts";
 import type { KubeObject, Observed } from "../../kinds/kind.ts";
@@ -16,7 +16,7 @@ export interface ReportedRoutes {
   readonly warnings: readonly { readonly object: Observed<KubeObject>; readonly message: string }[];
 }
 
-/** Lists the Gateways, ListenerSets and routes, each with its source key (see `sourceOf`). */
+/** Lists the Gateways, ListenerSets and routes, each with its source key: "kind/namespace/name" in lower case. */
 export function gatewaySources({ routes, parents }: GatewayRoutes): [string, Observed<KubeObject>][] {
   return [
     ...parents.map(({ kind, parent }): [string, Observed<KubeObject>] => [sourceOf(kind, parent), parent]),
@@ -25,8 +25,8 @@ export function gatewaySources({ routes, parents }: GatewayRoutes): [string, Obs
 }
 
 /**
- * Adds events and statuses for the shed objects. `shed` maps the source key of each such object to the namespace that
- * exceeds its share of the limit.
+ * Adds events and statuses for the shed objects. `namespaceByShedSource` gives, for each object, the namespace that
+ * exceeded its share of the limit.
  */
 export function withShedReports(
   ingresses: IngressRoutes,
@@ -45,6 +45,7 @@ export function withShedReports(
   const routes = gateways.routes.map((report) => {
     const source = sourceOf(report.kind, report.route);
     const message = messageFor(source);
+    // The route stays accepted if it was shed only from another namespace's hosts.
     if (message === undefined || shed.get(source) !== report.route.metadata.namespace) return report;
     const rejection = falseCondition("Accepted", tooLargeReason, message);
     const parents = report.parents.map(({ parentRef, conditions }) => ({

@@ -34,6 +34,7 @@ interface Objects {
   readonly httpRoutes?: readonly Observed<HTTPRoute>[];
 }
 
+/** The size limit for the proxy's state. Objects that do not fit are "shed": they are not served. */
 const limit = 200_000;
 const range = (count: number) => Array.from({ length: count }, (_, index) => index);
 const inNamespace = <T extends Observed<KubeObject>>(namespace: string, object: T): T => ({
@@ -45,7 +46,10 @@ const base64 = (text: string) => Buffer.from(text).toString("base64");
 
 const keyPair = certificateSecret("pair", "*.example.com").data ?? {};
 const pem = Buffer.from(keyPair["tls.crt"] ?? "", "base64").toString();
-/** A TLS Secret with a chain of about `bytes`. Above 10 kB, each index gives a different chain. */
+/**
+ * A TLS Secret whose certificate chain is about `bytes` long. If `bytes` exceeds 10 kB, each `index` gets a different
+ * chain.
+ */
 function secretOf(index: number, bytes: number): Observed<Secret> {
   const chain = base64(pem.repeat(Math.ceil(bytes / pem.length) + (bytes > 10_000 ? index : 0)));
   return stored<Secret>({ metadata: { name: `s${index}` }, data: { ...keyPair, "tls.crt": chain, "ca.crt": chain } });
@@ -67,7 +71,10 @@ const passwords = stored<Secret>({
 });
 const basicAuth = nginxAnnotations({ "auth-type": "basic", "auth-secret": "users" });
 
-/** Translates the objects of the namespace "shop", together with a small and newer Ingress in the namespace "other". */
+/**
+ * Builds the proxy's state from the given objects, which are in namespace "shop", and from one small, newer Ingress in
+ * namespace "other". `full` is the state before the size limit is applied, and `http` is the state after.
+ */
 function translate({ ingresses = [], secrets = [], gateways = [], httpRoutes = [] }: Objects, bytes = limit) {
   const tls = [{ hosts: ["other.example.com"], secretName: "s0" }];
   const other = inNamespace("other", ingressOf("other", { paths: [{ host: "other.example.com", to: "other" }], tls }));

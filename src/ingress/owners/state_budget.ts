@@ -2,7 +2,10 @@
  * Keeps the ingress proxy's state within one size limit, which all namespaces share. Without a limit, one namespace
  * could make the state too large to send, and the proxy would stop receiving updates for every namespace.
  *
- * A "source" identifies the API object that a part of the state comes from, as "kind/namespace/name" in lower case.
+ * - A "source" identifies an API object, as "kind/namespace/name" in lower case.
+ * - A "table" lists the routes of one host. A host's "owner" is the namespace that controls the hostname.
+ * - A "broad" route has a wildcard host, or no host.
+ * - An object that does not fit is "shed". Its routes are then "closed": they return 503.
  */
 import { closedRouteFilter } from "../annotations/closing.ts";
 import type { GatewayRoutes } from "../gateway/gateway_routes.ts";
@@ -15,14 +18,17 @@ import { chosenCertificates } from "./owned_certificates.ts";
 import { gatewaySources } from "./shed_reports.ts";
 import { StateSizes } from "./state_sizes.ts";
 
-/** The part of one API object that is charged to one namespace. It is served completely or not at all. */
+/**
+ * The routes and certificates of one API object that count against one namespace's share of the limit. An item is
+ * served completely or not at all.
+ */
 interface Item {
   readonly source: string;
   /** The namespace that is charged. */
   readonly namespace: string;
-  /** The size while the item is served, without `shared`. */
+  /** The item's size if it is served, excluding `sharedValues`. */
   bytes: number;
-  /** The size while the item is "shed" (dropped for lack of space). Its routes are then "closed": they return 503. */
+  /** The item's size if it is shed, which leaves only its closed routes. */
   closedBytes: number;
   /** The CAs and backend client certificates that the item uses. The state has one copy of each. */
   readonly shared: Set<string>;
@@ -30,19 +36,21 @@ interface Item {
 
 export interface BudgetedState {
   readonly http: HttpState;
-  /** The objects that are not fully served: for each source, the namespace that is over its share. */
+  /** Maps the source of each shed object to the namespace that exceeded its share. */
   readonly shed: ReadonlyMap<string, string>;
 }
 
+/** The proxy routes that were built from the Ingresses and the Gateway API objects. */
 export interface Translation {
   readonly ingresses: IngressRoutes;
   readonly gateways: GatewayRoutes;
 }
 
 /**
- * Returns `state` unchanged if it fits. Otherwise, the largest namespaces are reduced to an equal share of the space
- * that the smaller ones leave. In those namespaces, the oldest objects that fit are served. The routes of the remaining
- * objects return 503, so that no broader route serves their paths without their access control.
+ * Returns `state` unchanged if it fits. Otherwise, small namespaces keep everything, and the large namespaces split the
+ * remaining space equally. Each large namespace fills its share with its oldest objects, and the rest are shed. Shed
+ * routes return 503 instead of being removed, because requests could otherwise fall through to a route without access
+ * control.
  */
 export function withinBudget(state: HttpState, translation: Translation, limit = maxStateBytes): BudgetedState {
   const sizes = new StateSizes(state);
@@ -63,7 +71,10 @@ function closedRoute({ key, path, method, headers, query }: HttpRoute): HttpRout
   return { key, path, ...conditions, filters: [closedRouteFilter], backends: [] };
 }
 
-/** Returns the largest share for which the sizes, each capped at that share, add up to at most `limit`. */
+/**
+ * Returns the highest per-namespace cap that keeps the total within `limit`. For example, the sizes 10, 80 and 90 with
+ * a limit of 100 give a cap of 45.
+ */
 function fairShare(sizes: readonly number[], limit: number): number {
   let remaining = limit;
   for (const [index, size] of sizes.toSorted((a, b) => a - b).entries()) {
@@ -80,11 +91,13 @@ class Budget {
   readonly #owners: HostOwners;
   readonly #sizes: StateSizes;
   readonly #items = new Map<string, Item>();
-  /** For each host's route table, the item of each route, in the same order. ACME challenges belong to no item. */
+  /**
+   * Maps each host to an array of items, parallel to `host.routes`. The entry for an ACME challenge route is undefined.
+   */
   readonly #routeItems = new Map<HttpHost, readonly (Item | undefined)[]>();
   readonly #streamItems = new Map<TlsRoute, Item>();
   readonly #certificateItems = new Map<HttpCertificate, Item>();
-  /** The item that is charged for a table's own size, without its routes. */
+  /** Maps each table to the item that pays for the table's overhead (its size without routes). */
   readonly #tableItems = new Map<HttpHost | TlsRoute, Item>();
   readonly #shed = new Set<Item>();
   /** The namespaces that exceed their share even if all their routes return 503. Their routes are removed. */
@@ -97,6 +110,7 @@ class Budget {
     this.#owners = ingresses.owners;
     this.#sizes = sizes;
     for (const listener of state.listeners) this.#chargeListener(listener);
+    // An "offer" is a certificate that an Ingress or a Gateway provides for some hosts.
     const offers = [...ingresses.certificates, ...gateways.certificates];
     const offerByHost = new Map(
       chosenCertificates(offers, this.#owners).map(({ served, offer }) => [served.hosts[0], offer]),
@@ -126,10 +140,12 @@ class Budget {
     const broadRoutes = hosts.filter(isBroad).flatMap(({ routes }) => routes);
     const broadKeys = new Set(broadRoutes.map(({ key }) => key));
     const chargedKeys = new Set<string>();
-    // On ports other than 80 and 443, a wildcard or host-less route causes an empty table to be added for each matching
-    // host that another namespace owns. Charge those tables to the route's namespace, not to the host's owner.
+    // On ports other than 80 and 443, a broad route may match hosts that other namespaces own. Each such host gets an
+    // empty table, which keeps the broad route from serving it. Charge these tables to the broad route's namespace, not
+    // to the host's owner.
     const broadNamespace =
       port === 80 || port === 443 ? undefined : broadRoutes.map(namespaceOfRoute).find((name) => name !== undefined);
+    // A table does not come from a single API object, so its source is "".
     const chargeTable = (table: HttpHost | TlsRoute, namespace: string | undefined, bytes: number) =>
       namespace !== undefined && this.#tableItems.set(table, this.#charge("", namespace, bytes, bytes));
     for (const host of hosts.toSorted((a, b) => bySpecificity(b.name, a.name))) {
@@ -139,9 +155,9 @@ class Budget {
       const items = host.routes.map((route) => {
         const namespace = namespaceOfRoute(route);
         if (namespace === undefined) return undefined;
-        // A wildcard or host-less route is repeated in the table of each host that it applies to. Charge its first
-        // occurrence to the route's namespace, and each repeat to the host's owner. Otherwise one namespace could push
-        // the route's namespace over its share just by adding hosts.
+        // A broad route is copied into the table of every host that it applies to. Charge the first copy to the route's
+        // namespace, and each further copy to the host's owner. Otherwise, a tenant could use up another tenant's share
+        // just by adding hosts.
         const chargedNamespace =
           broadKeys.has(route.key) && chargedKeys.has(route.key) ? (owner ?? namespace) : namespace;
         const [bytes, closedBytes] = [sizes.sizeOf(route), sizes.sizeOf(closedRoute(route))];
@@ -164,7 +180,6 @@ class Budget {
     }
   }
 
-  /** Chooses the items to shed (stop serving). */
   allocate(limit: number): void {
     const namespaces = [...Map.groupBy(this.#items.values(), ({ namespace }) => namespace)].map(([name, items]) => ({
       name,
@@ -182,7 +197,7 @@ class Budget {
     const { ingresses, gateways } = this.#translation;
     const objects = new Map(gatewaySources(gateways));
     for (const ingress of ingresses.served) objects.set(sourceOf("Ingress", ingress), ingress);
-    // A namespace's own objects take precedence over its copies of other namespaces' routes.
+    // Sort a namespace's own objects first, oldest to newest. Broad routes copied from other namespaces come last.
     const rank = ({ source, namespace }: Item) =>
       `${Number(namespaceOfSource(source) !== namespace)} ${objects.get(source)?.metadata.creationTimestamp ?? ""} ${source}`;
     for (const [index, { name, items }] of namespaces.entries()) {
@@ -235,7 +250,7 @@ class Budget {
     const hasBroadRoutes = tables.some(({ host, routes }) => isBroad(host) && routes.length > 0);
     const hosts = tables.flatMap(({ host, routes }) => {
       const item = this.#tableItems.get(host);
-      // An empty table keeps other namespaces' wildcard and host-less routes from serving its host.
+      // An empty table may still be needed to stop other namespaces' broad routes from serving the host.
       const protectsHost = hasBroadRoutes && item?.namespace !== this.#owners.ownerOf(host.name);
       return routes.length === 0 && this.#isRemoved(item) && !protectsHost ? [] : { ...host, routes };
     });

@@ -2,7 +2,10 @@ import { Buffer } from "node:buffer";
 import type { HttpBackend, HttpFilter, HttpRoute, HttpState } from "../http_state.ts";
 import { isSharedPem } from "../shared_cas.ts";
 
-/** The size of the quoted digest that replaces a large CA in a filter. */
+/**
+ * The size of a digest in JSON, including the quotes. A large client CA is sent only once, and filters refer to it by
+ * its digest.
+ */
 const digestBytes = 73;
 /** The size of a string is cached if the string is longer than this. */
 const maxUncachedLength = 256;
@@ -10,8 +13,9 @@ const maxUncachedLength = 256;
 type Routing = Pick<HttpRoute, "filters" | "backends">;
 
 /**
- * Computes the JSON sizes of the parts of a proxy state, as they are sent. It does not serialize the state, because a
- * 1 MB value that 10,000 routes refer to would take 10 GB.
+ * Computes how many bytes each part of the ingress proxy's state takes when it is sent as JSON. The state is not
+ * actually serialized, because that could take too much memory: if 10,000 routes refer to the same 1 MB value, the JSON
+ * has 10 GB.
  */
 export class StateSizes {
   readonly #state: HttpState;
@@ -56,8 +60,8 @@ export class StateSizes {
   }
 
   /**
-   * Lists the values that a route uses but does not contain: large PEM texts, and the IDs of backend client
-   * certificates.
+   * Lists the shared values that a route refers to. These are large PEM texts, and backend client certificates (listed
+   * by ID). The state holds one copy of each, outside the routes.
    */
   sharedValuesOf({ filters = [], backends }: Routing): string[] {
     const sharedByBackend = ({ tls, filters = [] }: HttpBackend): string[] => [

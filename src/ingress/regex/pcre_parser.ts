@@ -18,7 +18,7 @@ interface Bounds {
 
 export interface ParsedRegex {
   readonly root: RegexNode;
-  /** The numbers of named groups. */
+  /** Maps the name of each named group to its group number. */
   readonly groupNames: ReadonlyMap<string, number>;
 }
 

@@ -17,18 +17,19 @@ export interface RegexPlan {
 
 /** nginx's limit for a request line and for a header. */
 const maxLength = 8192;
+/** Lower input limits to try if a pattern is too slow at `maxLength` and RE2 cannot run it. */
 const reducedLengths = [2048, 512, 256];
 /**
- * The maximum number of backtracking steps. This many steps take about a millisecond. JavaScriptCore gives up on a
- * longer search and reports "no match".
+ * The maximum number of backtracking steps, equal to about a millisecond. Beyond this limit, JavaScriptCore (Bun's
+ * engine) gives up and reports "no match".
  */
 const maxSteps = 1_000_000;
 /** RE2's limit for counted repetition. */
 const maxRe2Size = 1000;
 
 /**
- * Plans how to run a PCRE pattern safely, or returns why it cannot be used. The proxy runs the plan, and the control
- * plane reports the problem in events.
+ * Plans how to run a PCRE pattern safely. If the pattern cannot be used, returns a `problem` instead, which the control
+ * plane reports in an event.
  */
 export function planRegex(
   pattern: string,
@@ -44,7 +45,10 @@ export function planRegex(
   }
 }
 
-/** The text that every match of a path pattern starts with, ignoring case. It also works for an invalid pattern. */
+/**
+ * Returns the literal text at the start of a path pattern, such as "/api/" for "/api/.*". Every match starts with this
+ * text, ignoring case. The pattern does not have to be valid.
+ */
 export function literalPrefix(pattern: string): string {
   let depth = 0;
   for (const [token] of pattern.matchAll(/\\.|\[[^\]]*\]|[()|]/gs)) {

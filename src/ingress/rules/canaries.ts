@@ -14,9 +14,9 @@ const ownAnnotation = /^(?:canary|affinity-canary-behavior$|load-balance$|upstre
 const affinityAnnotation = /^(?:affinity|session-cookie-)/;
 
 /**
- * Indexes the rules of canary Ingresses by the namespace, host and path of the main rule whose traffic they split. A
- * canary applies to main rules in its own namespace. If another namespace owns the host and shares it with the canary's
- * namespace, the canary also applies to that owner's rules.
+ * Finds the canary for each rule of a main (non-canary) Ingress. A canary takes part of the traffic of the main rule
+ * with the same host and path. That rule is normally in the canary's namespace. It may also be in the namespace that
+ * owns the host, if the owner shares the host with the canary's namespace.
  */
 export class Canaries {
   readonly #byLocation = new Map<string, CanaryRule>();
@@ -43,7 +43,10 @@ export class Canaries {
     }
   }
 
-  /** Returns the canary for a rule of `main`. Reports an event for canary annotations that `main` overrides. */
+  /**
+   * Returns the canary for a rule of `main`. A canary inherits most annotations from `main`, so an event is reported if
+   * the canary sets different values.
+   */
   findForRule(main: ParsedIngress, rule: Rule): CanaryRule | undefined {
     const canary = this.#byLocation.get(`${main.namespace} ${locationKey(rule)}`);
     if (canary === undefined) return undefined;

@@ -17,6 +17,7 @@ import { type ListenerContext, type RouteAction, redirectAction, ruleAction } fr
 
 const matchAllPaths: HttpPathMatch = { type: "prefix", value: "/" };
 
+/** A rule that competes for a location (a host and path). The first claim on a location wins. */
 interface Claim {
   readonly parsed: ParsedIngress;
   readonly rule: Rule;
@@ -38,8 +39,8 @@ export function listenerHosts(
   const { owners } = listener;
   const table = new ListenerTable(listener, regexHosts(ingresses, owners), new Set(httpsOnlyIngresses));
   /**
-   * Orders the rules: those served on this listener come first, and the others follow. Within each of these two parts,
-   * the namespace that owns a host precedes the namespaces that it shares the host with, regardless of age.
+   * Returns the rules in order of precedence. Rules that this listener serves come before rules that only redirect to
+   * HTTPS. Within each group, rules from the namespace that owns the host come first, even if they are newer.
    */
   const rankClaims = (rulesOf: (parsed: ParsedIngress) => readonly Rule[]) => {
     const claims = orderedIngresses.flatMap((parsed) => rulesOf(parsed).map((rule) => ({ parsed, rule })));
@@ -68,7 +69,10 @@ function describeWinner(winner: ParsedIngress, { namespace }: ParsedIngress): st
 
 class ListenerTable {
   readonly rules: HostRoute[] = [];
-  /** Exact paths that are also matched as regular expressions. They come after other rules with the same path. */
+  /**
+   * On a host that uses regular expressions, each Exact path also gets a regex route. These routes have lower
+   * precedence than other rules with the same path.
+   */
   readonly widenedExactRules: HostRoute[] = [];
   readonly defaults: HostRoute[] = [];
   readonly #listener: ListenerContext;
@@ -85,8 +89,8 @@ class ListenerTable {
   }
 
   /**
-   * Adds the app-root redirect. As in ingress-nginx, it applies to the whole host, before any rule. If the Ingress's
-   * namespace does not own the host and another namespace serves "/", app-root is ignored.
+   * Adds the app-root redirect. As in ingress-nginx, it applies to the whole host, before any rule. If another
+   * namespace serves "/" on the host, only the host's owner may set app-root.
    */
   addAppRoot(parsed: ParsedIngress, allIngresses: readonly ParsedIngress[]): void {
     const { appRoot } = parsed.settings.redirects;
@@ -142,8 +146,8 @@ class ListenerTable {
   }
 
   /**
-   * Handles "/docs" if only "/docs/" has a rule. Ingresses for ingress-nginx redirect to "/docs/", as nginx does. Other
-   * Ingresses serve the request directly, as a Prefix path would.
+   * Adds a route for "/docs" if only "/docs/" has a rule. If the Ingress was written for ingress-nginx, the route
+   * redirects to "/docs/", as nginx does. Otherwise, the route serves the request directly, as a Prefix path would.
    */
   addPathsWithoutSlash(): void {
     for (const { parsed, rule } of this.#trailingSlashClaims) {
@@ -211,9 +215,10 @@ class ListenerTable {
 }
 
 /**
- * Finds another Ingress that restricts access to the default backend's Service on one of `parsed`'s hosts. Serving the
- * default backend on other hosts would bypass that restriction. This cannot happen in ingress-nginx: if an Ingress has
- * rules, ingress-nginx serves its default backend only on the hosts of those rules.
+ * Finds an Ingress whose access control could be bypassed through the default backend of `parsed`. Such an Ingress
+ * protects the same Service on one of `parsed.hosts`. If the default backend also served unknown hosts, a client could
+ * reach that Service by sending a different Host header. ingress-nginx does not have this problem, because it limits a
+ * default backend to the hosts in the Ingress's rules, if there are any.
  */
 function bypassedIngress(parsed: ParsedIngress, { variables }: Rule, allIngresses: readonly ParsedIngress[]) {
   const isSameService = ({ host, variables: { namespace, service_name } }: Rule) =>

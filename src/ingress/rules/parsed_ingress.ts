@@ -16,9 +16,8 @@ export interface ParsedIngress extends AnnotationContext {
   readonly name: string;
   readonly annotations: Annotations;
   readonly settings: IngressSettings;
-  /** The access-control filters. */
   readonly guards: readonly HttpFilter[];
-  /** Whether every route responds with 503, because the Ingress's access control cannot be enforced. */
+  /** True if the Ingress's access control cannot be enforced. All its routes then respond with 503. */
   readonly isClosed: boolean;
   readonly schemes: Schemes;
   /** The hosts of the rules, in lower case. "" represents rules without a host. */
@@ -47,6 +46,7 @@ export function parseIngress(context: AnnotationContext): ParsedIngress {
   const settings = ingressSettings(annotations, context);
   const guards = accessFilters(annotations, context);
   const schemes = servedSchemes(annotations);
+  // An "answer" filter is a fixed response. Here, it replaces access control that cannot be enforced.
   const isClosed = mustClose(annotations, context) || guards.some(({ type }) => type === "answer");
 
   const ruleOf = (index: number, location: Pick<Rule, "host" | "path" | "type">, backend: Rule["backend"]): Rule => {
@@ -94,7 +94,10 @@ export function parseIngress(context: AnnotationContext): ParsedIngress {
 
 export const withoutTrailingSlash = (path: string) => path.replace(/(?<=.)\/+$/, "");
 
-/** Returns a key that conflicting rules have in common. For Prefix paths, "/foo/" equals "/foo". */
+/**
+ * Returns a key for a rule's host and path. Two rules conflict if their keys are equal. For Prefix paths, "/foo/"
+ * equals "/foo".
+ */
 export function locationKey({ host, path, type }: Pick<Rule, "host" | "path" | "type">): string {
   if (type === "Exact" || type === "Default") return `${host} ${type} ${path}`;
   return `${host} Prefix ${type === "Prefix" ? withoutTrailingSlash(path) : path}`;

@@ -9,8 +9,9 @@ export type IsRegexHost = (namespace: string, host: string) => boolean;
 
 /**
  * Returns a function that tells whether a namespace's paths on a host are regular expressions. In ingress-nginx, one
- * path with use-regex or a rewrite turns every path of its host into a regular expression. In Wherry, this extends to
- * other namespaces only if the path belongs to the namespace that owns the host.
+ * path with use-regex or a rewrite turns every path of its host into a regular expression. In Wherry, such a path
+ * affects only its own namespace. The exception is a path from the namespace that owns the host, which affects all
+ * namespaces.
  */
 export function regexHosts(ingresses: readonly ParsedIngress[], owners: HostOwners): IsRegexHost {
   const regexHostKeys = new Set(
@@ -49,7 +50,8 @@ export function pathMatches(parsed: ParsedIngress, rule: Rule, isRegexHost: bool
 
 function plainMatch({ ingress, isClosed, guards }: ParsedIngress, { path, type }: Rule): HttpPathMatch {
   if (type === "Exact") return { type: "exact", value: path };
-  // Traefik and F5 match a Prefix as text, so access control on "/wp-login" also covers "/wp-login.php".
+  // Traefik and F5 match a Prefix by characters ("textPrefix"), not by segments, so access control on "/wp-login" also
+  // covers "/wp-login.php". Do the same for their Ingresses, so that such paths stay protected.
   const protectsTextPrefix =
     (isWrittenForTraefik(ingress) || isWrittenForF5(ingress)) && (isClosed || guards.length > 0) && !path.endsWith("/");
   if (path !== "/" && (type === "ImplementationSpecific" || protectsTextPrefix))

@@ -26,21 +26,21 @@ export interface ListenerContext {
 }
 
 const httpsRedirect: HttpFilter = { type: "redirect", scheme: "https", status: 308 };
-/** The action of a route that rejects every request. */
+/** Responds to every request with 503. A route is "closed" in this way if its access control cannot be enforced. */
 const closedAction: RouteAction = { filters: [closedRouteFilter], backends: [] };
 
 export function ruleAction(parsed: ParsedIngress, rule: Rule, listener: ListenerContext): RouteAction {
   if (parsed.isClosed) return closedAction;
   const { cors, redirects, rewrites, upstream } = parsed.settings;
-  // ingress-nginx does not rewrite the requests of unknown hosts that fall through to a default backend.
+  // A default backend also receives requests for unknown hosts. As in ingress-nginx, those requests are not rewritten.
   const isCatchAll = rule.type === "Default" && !parsed.hosts.includes(rule.host);
   const rewrite = isCatchAll ? undefined : rewriteFilter(rewrites, rule.variables);
-  // A CORS preflight carries no credentials, so it comes before access control.
+  // The CORS filter runs before access control, because a preflight request carries no credentials.
   const corsFilters = cors === undefined ? [] : [cors];
   const redirect =
     (redirects.allRequests && redirectFilter(redirects.allRequests, rule.variables, redirects.isRelative)) ??
     (rewrite?.type === "nginxRedirect" ? rewrite : needsHttps(parsed, rule, listener) ? httpsRedirect : undefined);
-  // nginx checks the size of the body before it redirects.
+  // The limits also apply to a redirect, because nginx checks the size of the body before it redirects.
   if (redirect !== undefined)
     return { ...redirectAction(parsed, [...corsFilters, redirect], listener), ...upstream.limits };
 
@@ -59,8 +59,9 @@ export function ruleAction(parsed: ParsedIngress, rule: Rule, listener: Listener
 }
 
 /**
- * Builds a route whose last filter redirects. The route keeps its access-control filters, because the proxy also
- * applies them to a request for another route if the request's path is ambiguous.
+ * Builds the action for a route that redirects. The access-control filters are included, because they also protect
+ * against ambiguous paths. Such a path may match another route, although the backend reads it as this route's path. The
+ * proxy then runs the access control of both routes.
  */
 export function redirectAction(parsed: ParsedIngress, filters: HttpFilter[], listener: ListenerContext): RouteAction {
   if (parsed.isClosed) return closedAction;

@@ -71,7 +71,7 @@ export const customResourceDefinitionKind = defineKind<typeof CustomResourceDefi
     const versions = object.spec?.versions?.map((version) => {
       const originalSchema = version.schema?.openAPIV3Schema;
       const checkedSchema = checkNested(originalSchema);
-      // Safe cast: `checkNested` keeps the shape of the JSON schema that it is given.
+      // Safe cast: `checkNestedSchemas` keeps the shape of the JSON schema that it is given.
       return checkedSchema === originalSchema
         ? version
         : { ...version, schema: { openAPIV3Schema: checkedSchema as typeof originalSchema } };
@@ -87,7 +87,7 @@ export const customResourceDefinitionKind = defineKind<typeof CustomResourceDefi
     spec.conversion ??= { strategy: "None" };
     const service = spec.conversion.webhook?.clientConfig?.service;
     if (service) service.port ??= 443;
-    // False is the only value allowed for a new CRD, and Kubernetes omits it.
+    // Drop an explicit `false`, as Kubernetes does. It is the only value that a new CRD may have.
     if (spec.preserveUnknownFields === false) delete spec.preserveUnknownFields;
   },
   prepareForCreate(definition) {

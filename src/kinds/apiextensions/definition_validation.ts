@@ -23,9 +23,11 @@ type Definition = DeepReadonly<CustomResourceDefinition>;
 type Version = Definition["spec"]["versions"][number];
 
 /**
- * Validates a CRD with Kubernetes' rules and messages. If a per-version field is the same in all versions, its errors
- * use the field path of Kubernetes' internal type, such as "spec.validation.openAPIV3Schema" or "spec.subresources".
- * `old` is absent on create. If `compiler` is given, patterns and CEL rules are validated too.
+ * Validates a CRD with Kubernetes' rules and messages. `old` is absent on create. If `compiler` is given, patterns and
+ * CEL rules are validated too.
+ *
+ * As in Kubernetes, a field that is identical in all versions is reported under a top-level path: for example,
+ * "spec.subresources" instead of "spec.versions[0].subresources".
  */
 export function validateDefinition(
   definition: Definition,
@@ -173,6 +175,7 @@ function validateNames(names: DeepReadonly<CustomResourceDefinitionNames>, path:
   check(names.singular, "singular");
   check(names.kind, "kind", true);
   check(names.listKind, "listKind", true);
+  // `check` skips empty values. Replace an empty list entry with the invalid name "-", so that it is reported.
   for (const [index, name] of (names.shortNames ?? []).entries()) check(name || "-", `shortNames[${index}]`);
   if (names.kind !== "" && names.kind === names.listKind)
     errors.push(invalidValue(`${path}.listKind`, names.listKind, "kind and listKind may not be the same"));

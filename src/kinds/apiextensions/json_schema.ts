@@ -33,8 +33,8 @@ export const ValidationRule = message(`${schemaPrefix}.ValidationRule`, {
 export type ValidationRule = Infer<typeof ValidationRule>;
 
 /**
- * An OpenAPI v3 schema in a CRD. Fields that accept a schema, a boolean or a list are declared as `json`, and
- * `checkNested` checks their content.
+ * An OpenAPI v3 schema in a CRD. Some fields allow several types: for example, `items` is a schema or a list of
+ * schemas. These fields are declared as untyped `json`, and `checkNestedSchemas` checks their content.
  */
 export const JsonSchemaProps: Message = message(`${schemaPrefix}.JSONSchemaProps`, {
   $ref: optional(3, string),

@@ -51,7 +51,10 @@ export const APIService = message("io.k8s.kube-aggregator.pkg.apis.apiregistrati
 });
 export type APIService = Infer<typeof APIService>;
 
-/** Specifies which server serves a group version: this one ("Local"), or one behind a Service. */
+/**
+ * An APIService specifies where an API group version is served: by this API server ("Local"), or by an extension API
+ * server behind a Service.
+ */
 export const apiServiceKind = defineKind<typeof APIService>({
   group: "apiregistration.k8s.io",
   version: "v1",

@@ -78,7 +78,10 @@ export const DaemonSet = message("io.k8s.api.apps.v1.DaemonSet", {
 });
 export type DaemonSet = Infer<typeof DaemonSet>;
 
-/** The template's generation. Kubernetes has kept it in this annotation since the field was removed from the API. */
+/**
+ * The annotation that counts changes to the pod template. In Kubernetes, it replaced the field
+ * `spec.templateGeneration`.
+ */
 const templateGenerationAnnotation = "deprecated.daemonset.template.generation";
 
 function setTemplateGeneration(set: DaemonSet, value: string): void {

@@ -171,8 +171,8 @@ function validateUpdateStrategy({ type, rollingUpdate }: StatefulSetUpdateStrate
 function validateStatefulSetUpdate(spec: StatefulSetSpec, old: Observed<StatefulSet>["spec"]): Errors {
   const fields = ["selector", "volumeClaimTemplates", "serviceName", "podManagementPolicy"] as const;
   const errors = fields.flatMap((field) => checkImmutable(spec[field], old[field], `spec.${field}`));
-  // Kubernetes 1.37 only reports the immutable fields. Also return the message of older versions, because tools match
-  // on it to decide whether to re-create the StatefulSet.
+  // Kubernetes 1.37 reports only a "field is immutable" error per field. Add the message from older Kubernetes versions
+  // too, because tools look for it to decide whether to re-create the StatefulSet.
   const legacyMessage =
     "updates to statefulset spec for fields other than 'replicas', 'ordinals', 'template', 'updateStrategy', 'revisionHistoryLimit', 'persistentVolumeClaimRetentionPolicy' and 'minReadySeconds' are forbidden";
   return errors.length === 0 ? [] : [...errors, forbiddenValue("spec", legacyMessage)];

@@ -2,7 +2,8 @@ import { checkMessage, TypeMismatch } from "../machinery/check.ts";
 import type { DeepReadonly, Infer, Message } from "../schema.ts";
 import type { MetricSpec, MetricStatus, ResourceMetricSource, ResourceMetricStatus } from "./autoscaler.ts";
 
-// Converts between autoscaling/v2 metrics and the autoscaling/v1 Go types that appear only in annotations.
+// autoscaling/v1 has fields only for CPU utilization, so it stores other metrics as JSON in annotations. This file
+// converts between that JSON format and autoscaling/v2 metrics.
 
 type AnyRecord = Readonly<Record<string, unknown>>;
 

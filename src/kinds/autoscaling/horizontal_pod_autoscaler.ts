@@ -115,8 +115,8 @@ function validateAutoscalerStatus(status: DeepReadonly<HorizontalPodAutoscaler>[
 }
 
 /**
- * Increments `metadata.generation` if the spec changed. The registry cannot do this generically, because v1 stores
- * parts of the spec in annotations.
+ * Increments `metadata.generation` if the spec changed. The API server's generic `generation` option cannot be used,
+ * because v1 stores parts of the spec in annotations.
  */
 function bumpGeneration(
   { metadata }: Pick<HorizontalPodAutoscaler, "metadata">,
@@ -189,8 +189,8 @@ export const horizontalPodAutoscalerV1Kind = defineKind<typeof HorizontalPodAuto
     );
     if (autoscaler.metadata) autoscaler.metadata.generation = 1;
   },
-  // In v1, annotations hold parts of both the spec and the status. So a regular update must restore the old status, and
-  // a status update must restore the old spec.
+  // In v1, annotations hold parts of both the spec and the status, so any update could change both. To prevent that, a
+  // regular update restores the old status, and a status update restores the old spec.
   prepareForUpdate(autoscaler, old) {
     const oldStored = editable(autoscalerConversion.toStored(old));
     updateViaStorageVersion(autoscalerConversion, autoscaler, (stored) => {

@@ -49,7 +49,8 @@ export const CronJob = message("io.k8s.api.batch.v1.CronJob", {
 export type CronJob = Infer<typeof CronJob>;
 
 /**
- * The maximum length of a CronJob's name. A Job's name adds an 11-character suffix, and is limited to 63 characters.
+ * The maximum length of a CronJob's name. Job names are limited to 63 characters, and the controller appends an
+ * 11-character suffix to form them.
  */
 const maxNameLength = 63 - 11;
 

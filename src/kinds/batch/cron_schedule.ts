@@ -34,8 +34,8 @@ export interface CalendarSchedule {
   /** Sunday is 0. */
   readonly weekdays: ReadonlySet<number>;
   /**
-   * True if the day-of-month or day-of-week field is "*". A day must then match both fields; otherwise, matching either
-   * field is enough.
+   * Whether the day-of-month or day-of-week field is "*". If true, a date must match both `days` and `weekdays`. If
+   * false, matching one of the two is enough.
    */
   readonly hasWildcardDay: boolean;
 }
@@ -147,8 +147,8 @@ export function isTimeZone(zone: string): boolean {
   if (!/^[A-Z]/.test(zone)) return false;
   try {
     const { timeZone } = new Intl.DateTimeFormat("en", { timeZone: zone }).resolvedOptions();
-    // Intl matches names case-insensitively. If the result differs in more than case, `zone` is an alias, which is
-    // valid.
+    // Intl ignores case, so reject `zone` if it differs from the resolved name only in case. An entirely different
+    // resolved name means that `zone` is a valid alias.
     return timeZone === zone || timeZone.toLowerCase() !== zone.toLowerCase();
   } catch {
     return false;

@@ -30,7 +30,7 @@ function defaultJob(job: Job): void {
     spec.completions ??= 1;
     spec.parallelism = 1;
   }
-  // With a per-index limit, the overall limit defaults to the maximum.
+  // If `backoffLimitPerIndex` is set, `backoffLimit` defaults to the largest int32, which means no overall limit.
   spec.backoffLimit ??= spec.backoffLimitPerIndex === undefined ? 6 : 2 ** 31 - 1;
   spec.completionMode ??= "NonIndexed";
   spec.suspend ??= false;
@@ -42,8 +42,8 @@ function defaultJob(job: Job): void {
 }
 
 /**
- * Gives a Job without labels the labels of its template. The Job and the template then share one labels object, so that
- * `prepareForCreate` can detect that the labels were inherited.
+ * If the Job has no labels, it inherits the labels of its pod template. The labels object is shared rather than copied,
+ * so that `prepareForCreate` can detect the inheritance by comparing references.
  */
 function inheritTemplateLabels(job: Job): void {
   const labels = job.spec?.template.metadata?.labels;
@@ -69,7 +69,9 @@ function isConditionTrue(conditions: readonly DeepReadonly<JobCondition>[] | und
   return (conditions ?? []).some((condition) => condition.type === type && condition.status === "True");
 }
 
-/** Whether the Job is suspended, and the controller has stopped its pods or has never started any. */
+/**
+ * Whether the Job is suspended and has no active pods. A Job that has started must also have the Suspended condition.
+ */
 function isIdle({ spec, status: { startTime, conditions, active = 0 } }: Observed<Job>): boolean {
   return spec.suspend === true && active === 0 && (startTime === undefined || isConditionTrue(conditions, "Suspended"));
 }
@@ -89,8 +91,7 @@ function completionsOf({ spec: { completions, parallelism = 0 }, status: { succe
 }
 
 /**
- * Checks that the Job's name plus its highest index is a valid DNS label, because an indexed Job uses that as a pod's
- * hostname.
+ * Checks that an indexed Job's pod hostnames, "NAME-INDEX", are valid DNS labels. Only the longest hostname is checked.
  */
 function checkIndexedName(name: string, { completionMode, completions = 0 }: JobSpec): Errors {
   if (completionMode !== "Indexed" || completions <= 0) return [];

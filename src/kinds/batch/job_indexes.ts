@@ -1,4 +1,6 @@
-/** A parsed index list such as "1,3-5,7", or Kubernetes' error message for it. */
+/**
+ * The result of parsing an index list such as "1,3-5,7". For an invalid list, `problem` is Kubernetes' error message.
+ */
 export type Indexes =
   | { readonly total: number; readonly intervals: readonly (readonly [first: number, last: number])[] }
   | { readonly problem: string };
@@ -19,8 +21,8 @@ export function parseIndexes(text: string, completions: number): Indexes {
     }
     const first = Number(limits[0]);
     const last = Number(limits[1] ?? first);
-    // Find the pair of indexes to compare: the ends of this interval if it is not increasing, or else the end of the
-    // previous interval and the start of this one.
+    // Indexes must be strictly increasing. If the interval itself is out of order, as in "5-3", report its two ends.
+    // Otherwise, compare its start with the end of the previous interval.
     const previousIndex = limits.length === 2 && first >= last ? first : intervals.at(-1)?.[1];
     const currentIndex = previousIndex === first && limits.length === 2 && first >= last ? last : first;
     if (previousIndex !== undefined && previousIndex >= currentIndex)

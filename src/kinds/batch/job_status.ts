@@ -46,8 +46,8 @@ function isConditionTrue({ conditions = [] }: DeepReadonly<JobStatus>, type: str
 
 /**
  * Validates the status invariants that clients rely on, regardless of which controller manages the Job. Only new
- * violations are reported. This lets a controller gradually fix a status that was already invalid or was invalidated by
- * a spec change.
+ * violations are reported. The old status may already be invalid, for example after a spec change, and a controller
+ * must be able to fix it step by step.
  */
 export function validateJobStatus(job: JobLike, old: JobLike): Errors {
   const oldProblems = new Set(problemsOf(old).map(({ field, message }) => `${field} ${message}`));

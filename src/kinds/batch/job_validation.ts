@@ -30,8 +30,13 @@ import {
   type SuccessPolicyRule,
 } from "./job_spec.ts";
 
+/** The maximum `parallelism` and `maxFailedIndexes` of an indexed Job. */
 const indexedLimit = 100_000;
 const highCompletionsThreshold = 100_000;
+/**
+ * Replaces `indexedLimit` if the Job uses `backoffLimitPerIndex` and has more than `highCompletionsThreshold`
+ * completions.
+ */
 const limitForHighCompletions = 10_000;
 const failurePolicyActions = ["Count", "FailIndex", "FailJob", "Ignore"];
 
@@ -65,7 +70,7 @@ export function validateJobTemplate(spec: DeepReadonly<JobSpec>, path: string): 
   errors.push(...validatePodTemplate(spec.template, `${path}.template`));
   const { restartPolicy } = spec.template.spec ?? {};
   const at = `${path}.template.spec.restartPolicy`;
-  // A missing restart policy has already been defaulted to "Always", so "Always" also gets the "Required value" error.
+  // Report "Always" as a missing value, because defaulting has already turned an omitted restart policy into "Always".
   if (restartPolicy === undefined || restartPolicy === "" || restartPolicy === "Always")
     errors.push(requiredValue(at, 'valid values: "OnFailure", "Never"'));
   else if (restartPolicy !== "OnFailure" && restartPolicy !== "Never")
@@ -191,6 +196,7 @@ function validateFailureRule(
     errors.push(...checkQualifiedName(type, `${at}.type`));
     errors.push(...checkChoice(status, ["False", "True", "Unknown"], `${at}.status`));
   }
+  // Exactly one of `onExitCodes` and `onPodConditions` must be set.
   if ((onExitCodes !== undefined) === onPodConditions.length > 0)
     errors.push(
       invalidField(
@@ -275,8 +281,8 @@ export function validateJobUpdate(spec: DeepReadonly<JobSpec>, old: DeepReadonly
 }
 
 /**
- * Returns `old` with the fields from `template` that may change while a Job is idle: labels, annotations, scheduling
- * constraints and container resources.
+ * Returns a copy of `old` whose mutable fields are taken from `template`. While a Job is idle, the mutable fields are
+ * labels, annotations, scheduling constraints and container resources.
  */
 function withMutableFieldsOf(
   template: DeepReadonly<PodTemplateSpec>,

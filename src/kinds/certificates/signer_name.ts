@@ -4,8 +4,8 @@ import { checkQualifiedName, type Errors } from "../machinery/validation.ts";
 import { invalidValue, requiredValue, tooLongValue } from "../meta/status_error.ts";
 
 /**
- * The signer name of the API server's serving certificate. The elected leader among the servers publishes this signer's
- * CA as a ClusterTrustBundle.
+ * The signer name of the API server's serving certificate. The leader publishes this signer's CA as a
+ * ClusterTrustBundle.
  */
 export const apiServerSigner = "kubernetes.io/kube-apiserver-serving";
 

@@ -26,7 +26,7 @@ export type Lease = Infer<typeof Lease>;
 
 /** Checks that the leader election strategy is OldestEmulationVersion or a custom name with a domain prefix. */
 function checkStrategy(strategy: string): Errors {
-  // Kubernetes repeats "strategy" in this path.
+  // The doubled "strategy" is intentional: it matches the field path in Kubernetes' error.
   const at = "spec.strategy.strategy";
   return strategy.includes("/")
     ? checkQualifiedName(strategy, at)

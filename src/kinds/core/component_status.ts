@@ -28,7 +28,7 @@ const healthyCondition = ({ conditions = [] }: Observed<ComponentStatus>) =>
   conditions.find(({ type }) => type === "Healthy");
 
 /**
- * Reports the health of control plane components, which is checked on each request. The kind is deprecated, but
+ * Reports the health of the control plane components. Each request runs a new health check. The kind is deprecated, but
  * `kubectl get cs` still uses it.
  */
 export const componentStatusKind = defineKind<typeof ComponentStatus>({

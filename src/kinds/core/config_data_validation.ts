@@ -17,8 +17,8 @@ export function checkKeys(data: StringMap, field: string): Errors {
 }
 
 /**
- * Checks the total size of a ConfigMap's or Secret's data. Values in `texts` are measured as UTF-8, and values in
- * `bytes` after base64 decoding. The error has the field path "[]", as in Kubernetes.
+ * Checks the total size of a ConfigMap's or Secret's data. `textData` is measured in UTF-8 bytes, and `base64Data` in
+ * decoded bytes. The error has the field path "[]", as in Kubernetes.
  */
 export function checkSize(texts: StringMap, bytes: StringMap): Errors {
   let size = 0;

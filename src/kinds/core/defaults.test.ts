@@ -12,7 +12,10 @@ import { podKind } from "./pod.ts";
 import { secretKind } from "./secret.ts";
 import { serviceKind } from "./service.ts";
 
-/** Checks, copies and defaults an object, as the API server does. */
+/**
+ * Type-checks an object and returns a copy with the API server's defaults. Pass `isCreate = false` to simulate an
+ * update.
+ */
 function withDefaults<T extends KubeObject>(kind: Kind<T>, body: unknown, create = true): T {
   const object = structuredClone(checkObject(kind, body).object);
   kind.defaults?.(object);

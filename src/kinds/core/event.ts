@@ -18,7 +18,8 @@ function lastSeen(event: EventTimes): string | undefined {
 
 /**
  * Validates an Event. An Event in the newer format (with `eventTime`) must also specify its reporting component and
- * action. `reporterField` is the name of the reporting component field in this API version.
+ * action. `reporterField` is the field name to use in errors: "reportingComponent" in v1, or "reportingController" in
+ * events.k8s.io.
  */
 export function validateEvent(event: DeepReadonly<Event>, reporterField: string): Errors {
   const errors: Errors = [];

@@ -97,8 +97,8 @@ export const eventConversion: Conversion<EventsEvent, Event> = {
     return {
       ...commonFields,
       apiVersion: "events.k8s.io/v1",
-      // The schema requires these timestamps, but Events in the older format lack them. They are then left unset, which
-      // corresponds to Go's zero time.
+      // The casts hide that these timestamps can be undefined. The schema requires them, but Events in the older format
+      // lack them. An unset timestamp corresponds to Go's zero time.
       eventTime: object.eventTime as string,
       series: series && { count: series.count ?? 0, lastObservedTime: series.lastObservedTime as string },
       regarding: involvedObject,

@@ -30,8 +30,8 @@ export const limitRangeKind = defineKind<typeof LimitRange>({
 });
 
 /**
- * Fills in the missing defaults of a Container limit. The default limit falls back to the maximum. The default request
- * falls back to the default limit, and then to the minimum.
+ * Completes a LimitRange item of type Container. For each resource, `default` falls back to `max`. `defaultRequest`
+ * falls back to `default`, and then to `min`.
  */
 function defaultContainerLimits(item: LimitRangeItem): void {
   const limits = { ...item.max, ...item.default };

@@ -39,7 +39,7 @@ export const Namespace = message("io.k8s.api.core.v1.Namespace", {
 });
 export type Namespace = Infer<typeof Namespace>;
 
-/** Adds the label that lets a namespace selector match a namespace by name. */
+/** Adds the kubernetes.io/metadata.name label, so that label selectors can match the namespace by name. */
 function addNameLabel(namespace: Namespace): void {
   const name = namespace.metadata?.name;
   if (namespace.metadata === undefined || !name) return;

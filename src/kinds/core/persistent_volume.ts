@@ -30,7 +30,7 @@ export type PersistentVolume = Infer<typeof PersistentVolume>;
 
 function validateVolumeUpdate(spec: PersistentVolumeSpec, old: Observed<PersistentVolume>["spec"]): Errors {
   const errors: Errors = [];
-  // controllerExpandSecretRef may be set after creation, if it was unset.
+  // An update may add a missing controllerExpandSecretRef, so exclude that field from the comparison in this case.
   const maySetExpandSecret = old.csi !== undefined && old.csi.controllerExpandSecretRef === undefined;
   const source = volumeSourceOf(
     maySetExpandSecret && spec.csi ? { ...spec, csi: { ...spec.csi, controllerExpandSecretRef: undefined } } : spec,
@@ -155,8 +155,8 @@ export const persistentVolumeKind = defineKind<typeof PersistentVolume>({
   validate({ spec }, { old }) {
     const errors = validatePersistentVolumeSpec(spec ?? {}, "spec");
     if (old === undefined) return errors;
-    // While Wherry moves a local volume to another node, the path and node affinity may change. This lets one update
-    // move the volume. Deleting and re-creating the PersistentVolume instead could be interrupted halfway.
+    // Allow the path and node affinity to change while Wherry moves a local volume to another node. The move then takes
+    // one atomic update. The alternative, deleting and re-creating the PersistentVolume, could be interrupted halfway.
     const local = isRelocating(old) && old.spec.local !== undefined ? spec?.local : undefined;
     const baselineSpec = local === undefined ? old.spec : { ...old.spec, local, nodeAffinity: undefined };
     return [...errors, ...validateVolumeUpdate(spec ?? {}, baselineSpec)];

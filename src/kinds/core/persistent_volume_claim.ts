@@ -181,7 +181,7 @@ function validateClaimUpdate(claim: PersistentVolumeClaim, old: Observed<Persist
     );
   const sizeOf = (text: string | undefined) => parseQuantity(text ?? "0");
   const size = sizeOf(spec.resources?.requests?.storage);
-  // The request may shrink only to recover from a failed expansion, so it must stay above the actual capacity.
+  // The storage request may be lowered to recover from a failed expansion, but it must stay above the actual capacity.
   if (
     compareQuantities(size, sizeOf(old.spec.resources?.requests?.storage)) < 0 &&
     compareQuantities(size, sizeOf(old.status.capacity?.storage)) <= 0

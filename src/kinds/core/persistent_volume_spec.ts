@@ -206,7 +206,7 @@ export function volumeSourceOf(spec: DeepReadonly<PersistentVolumeSpec>): Record
   );
 }
 
-/** Reports the source's required fields that are empty. */
+/** Reports an error for each required field that the volume source leaves empty. */
 function checkSource(field: string, source: unknown, path: string): Errors {
   const descriptor = Object.hasOwn(PersistentVolumeSpec.fields, field)
     ? PersistentVolumeSpec.fields[field as keyof typeof PersistentVolumeSpec.fields]

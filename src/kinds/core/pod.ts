@@ -67,7 +67,7 @@ export const podKind = defineKind<typeof Pod>({
     if ((pod.spec.nodeName ?? "") === "" || pod.status.phase === "Succeeded" || pod.status.phase === "Failed") return 0;
     const seconds = Number(pod.spec.terminationGracePeriodSeconds ?? 30);
     // A StatefulSet's pod gets at least one second, so that its node confirms termination before the replacement
-    // starts. Kubernetes allows 0 here and leaves that risk to the user.
+    // starts. Kubernetes allows 0 here, at the risk that both pods run at once.
     const isStatefulSetPod = pod.metadata.ownerReferences?.some(
       ({ kind, controller }) => controller && kind === "StatefulSet",
     );

@@ -113,7 +113,7 @@ export const replicationControllerKind = defineKind<typeof ReplicationController
   schema: ReplicationController,
   status: true,
   generation: true,
-  // By default, a DELETE orphans the pods, and returns no warning about it.
+  // As in Kubernetes, a DELETE orphans the pods by default. The empty string enables that behavior without a warning.
   orphanByDefaultWarning: "",
   scale: {
     replicas: (object) => object.spec.replicas ?? 1,

@@ -1,7 +1,7 @@
 import { checkQualifiedName, type Errors } from "../machinery/validation.ts";
 import { invalidValue } from "../meta/status_error.ts";
 
-/** The resources without a domain prefix that a ResourceQuota can limit. */
+/** The standard resource names that a ResourceQuota can limit. They have no domain prefix. */
 const quotaResources: ReadonlySet<string> = new Set([
   "cpu",
   "memory",

@@ -51,8 +51,8 @@ export const resourceQuotaKind = defineKind<typeof ResourceQuota>({
 });
 
 /**
- * Formats quota usage, such as "pods: 1/10, requests.cpu: 100m/2". `showsLimits` selects either the "limits.*"
- * resources or all others.
+ * Formats quota usage, such as "pods: 1/10, requests.cpu: 100m/2". Lists the "limits.*" resources if `showsLimits` is
+ * true, and all other resources otherwise.
  */
 function usageText({ status }: Observed<ResourceQuota>, showsLimits: boolean): string {
   const { hard = {}, used = {} } = status;

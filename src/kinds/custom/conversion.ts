@@ -6,24 +6,25 @@ import { prune } from "./prune.ts";
 
 type SharedObject = DeepReadonly<KubeObject>;
 
-/** Converts objects between versions (strategy Webhook). Returns them in the same order. */
+/** Converts objects to `apiVersion` through the CRD's conversion webhook. Returns them in the same order. */
 export type Converter = (objects: readonly SharedObject[], apiVersion: string) => Promise<Converted>;
 
 export interface VersionsOptions {
   readonly group: string;
   readonly plural: string;
   readonly storedVersion: string;
+  /** The version that controllers use if the storage version is not served. */
   readonly controllerVersion?: string;
   /** The schemas of all versions, served or not, by apiVersion. */
   readonly schemas: ReadonlyMap<string, JsonSchema>;
-  /** Undefined for the strategy None, which changes only the apiVersion. */
+  /** Undefined if the CRD's conversion strategy is `None`, which changes only the apiVersion. */
   readonly converter: Converter | undefined;
 }
 
 /**
- * Converts objects between the store and a client, in either direction. Each object is defaulted with the schema of its
- * current version, converted, and pruned with the schema of the target version. This also happens on reads, so later
- * schema changes apply to objects that are already stored.
+ * Creates the version conversion for a custom resource. Each object is defaulted with the schema of its current
+ * version, converted, and pruned with the schema of the target version. Conversion runs on reads as well as writes, so
+ * schema changes also apply to objects that are already stored.
  */
 export function customVersions({ schemas, converter, ...resource }: VersionsOptions): Versions {
   return {

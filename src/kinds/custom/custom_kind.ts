@@ -54,9 +54,9 @@ export function customKinds(definition: Definition, serving: ServingOptions = {}
 
 /** Dependencies that only the API server provides. */
 export interface ServingOptions {
-  /** If absent, patterns and CEL rules are not checked. */
+  /** Compiles the schema's patterns and CEL rules. Without it, they are not checked. */
   readonly compiler?: SchemaCompiler | undefined;
-  /** If absent, conversion changes only the apiVersion. */
+  /** Calls the conversion webhook. Without it, conversion changes only the apiVersion. */
   readonly converter?: Converter | undefined;
   /** A lazy alternative to `compiler`, used for Wherry's built-in CRDs. It is called on the first write. */
   readonly loadCompiler?: (() => Promise<SchemaCompiler>) | undefined;

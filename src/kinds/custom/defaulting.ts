@@ -4,8 +4,8 @@ import { getOwn, type JsonObject, setOwn } from "./json_value.ts";
 import { itemsOf, valuesOf } from "./prune.ts";
 
 /**
- * Applies the defaults of a structural schema in place, and removes nulls that the schema does not allow. Idempotent. A
- * default that is an object is defaulted recursively. Returns whether anything changed.
+ * Applies the defaults of a structural schema in place, and removes nulls that the schema does not allow. If an
+ * inserted value is an object, its fields get their defaults too. Idempotent. Returns whether anything changed.
  */
 export function setDefaults(schema: JsonSchema | undefined, value: unknown): boolean {
   if (schema === undefined) return false;

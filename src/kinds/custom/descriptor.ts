@@ -20,8 +20,8 @@ import {
 import { itemsOf, valuesOf } from "./prune.ts";
 
 /**
- * Converts a CRD's structural schema to the type descriptors that built-in kinds are declared with (see ../schema.ts).
- * Server-side apply uses the descriptors to track field ownership. Nested levels are converted lazily.
+ * Converts a CRD's structural schema to a type descriptor, the same representation that built-in kinds use (see
+ * ../schema.ts). Server-side apply needs it to track field ownership. Nested levels are converted lazily.
  */
 export function rootDescriptor(name: string, schema: JsonSchema): Message {
   const fields = fieldsOf(name, schema);
@@ -65,8 +65,8 @@ function typeOf(name: string, schema: JsonSchema): Type {
       if (schema["x-kubernetes-map-type"] === "atomic") return json;
       const values = valuesOf(schema);
       if (values !== undefined && schema.additionalProperties !== true) return map(typeOf(`${name}.values`, values));
-      // The `any` type tracks ownership per field in objects, and atomically for other values. The `json` type is
-      // always atomic.
+      // An object without declared properties becomes `any`, so that each of its fields can have its own owner. `json`
+      // would make the whole object atomic.
       return schema.properties === undefined ? any : message(name, fieldsOf(name, schema));
     }
   }

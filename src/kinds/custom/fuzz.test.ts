@@ -12,7 +12,7 @@ import { schemaProblems } from "./schema_validation.ts";
 
 const compiler = await loadSchemaCompiler();
 
-/** Few distinct names and values, so that generated objects often match generated schemas. */
+/** The generators use only a few names and values, so that generated objects often match generated schemas. */
 const name = fc.constantFrom("a", "b", "metadata", "kind", "__proto__", "constructor");
 const { value } = fc.letrec<{ value: unknown }>((tie) => ({
   value: fc.oneof(
@@ -37,7 +37,7 @@ const { schema } = fc.letrec<{ schema: JsonSchema; some: readonly JsonSchema[] }
         anyOf: tie("some"),
         oneOf: tie("some"),
         not: tie("schema"),
-        // A null default is dropped when a CRD is decoded, like any other null.
+        // Do not generate null defaults. They cannot occur, because decoding a CRD drops all nulls.
         default: value.filter((preset) => preset !== null),
         enum: fc.array(value, { maxLength: 2 }),
         nullable: fc.boolean(),

@@ -10,7 +10,10 @@ import { getOwn, type JsonObject } from "./json_value.ts";
 import { itemsOf, valuesOf } from "./prune.ts";
 import { validateListTypes, validateValue } from "./value_validation.ts";
 
-/** The error reasons that prevent CEL rules from being evaluated, because the results would be unreliable. */
+/**
+ * CEL rules are skipped if schema validation found an error with one of these reasons, because their results would be
+ * unreliable.
+ */
 const blockingReasons: readonly FieldError["reason"][] = [
   "FieldValueNotSupported",
   "FieldValueRequired",
@@ -40,7 +43,10 @@ export function validateObject(
   ]);
 }
 
-/** Validates a write to /status. The schema is applied only to `status`. */
+/**
+ * Validates a write to /status. Only the `status` field is checked against the schema, but CEL rules see the whole
+ * object.
+ */
 export function validateStatusPart(
   validator: ObjectValidator,
   object: JsonObject,
@@ -51,13 +57,17 @@ export function validateStatusPart(
   if (schema === undefined || object.status === undefined) return withRuleErrors(validator, object, old, warnings, []);
   const errors = validateValue(schema, object.status, { old: old.status, compiler: validator.compiler });
   return withRuleErrors(validator, object, old, warnings, [
+    // "<nil>" is Kubernetes' field path for an error that belongs to no particular field.
     ...errors.map((error) => ({ ...error, field: error.field === "<nil>" ? "status" : `status.${error.field}` })),
     ...validateEmbedded(schema, object.status, "status"),
     ...duplicateEntryErrors(schema, object.status, old.status, "status"),
   ]);
 }
 
-/** Adds the failures of CEL rules to `errors`. A failure in an unchanged value is appended to `warnings` instead. */
+/**
+ * Evaluates the CEL rules, and returns `errors` plus the rule failures. If an update leaves the failing value
+ * unchanged, the failure goes to `warnings` instead.
+ */
 function withRuleErrors(
   { rules }: ObjectValidator,
   object: unknown,
@@ -130,7 +140,7 @@ function metadataErrors(metadata: unknown, path: string): FieldError[] {
   try {
     const { object } = checkMessage(ObjectMeta, metadata);
     const namespaced = (object.namespace ?? "") !== "";
-    // An embedded resource does not need a name.
+    // Use a placeholder if the name is missing, because an embedded resource does not need one.
     const errors = validateMetadata({ namespaced, nameRule: "path" }, { ...object, name: object.name || "fakename" });
     return errors.map((error) => ({ ...error, field: `${path}.${error.field}` }));
   } catch (error) {

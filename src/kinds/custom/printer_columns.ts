@@ -13,10 +13,7 @@ const ageColumn: CustomResourceColumnDefinition = {
   jsonPath: ".metadata.creationTimestamp",
 };
 
-/**
- * Returns the name column followed by the CRD's printer columns. If the CRD defines none, the Age column is used
- * instead.
- */
+/** Returns the Name column followed by the CRD's printer columns. If the CRD defines none, returns Name and Age. */
 export function printerColumns(
   definitions: DeepReadonly<CustomResourceColumnDefinition[]> = [],
 ): readonly Column<KubeObject>[] {
@@ -38,7 +35,7 @@ function columnOf(definition: DeepReadonly<CustomResourceColumnDefinition>): Col
         const [value] = find(object);
         return value === undefined ? null : cellOf(type, value, nowMs);
       } catch {
-        // The index is out of range or the path is invalid, so the cell stays empty.
+        // Leave the cell empty if the JSONPath is invalid or uses an array index that is out of range.
         return null;
       }
     },

@@ -34,8 +34,8 @@ class Pruner {
   }
 
   /**
-   * Prunes one value. The root object and embedded objects count as resources. Without a schema, all fields are
-   * unknown.
+   * Prunes one value. `isResource` is true for the root object and embedded resources, which keep their apiVersion,
+   * kind and metadata. Without a schema, all other fields are removed.
    */
   pruneValue(value: unknown, schema: JsonSchema | undefined, isResource: boolean): unknown {
     if (Array.isArray(value)) {

@@ -5,7 +5,7 @@ type Json = Readonly<Record<string, unknown>>;
 
 /**
  * Returns the OpenAPI schema to publish for a custom resource: the CRD's schema plus `objectFields` (apiVersion, kind
- * and metadata). Keywords that OpenAPI v2 does not support are removed for that version.
+ * and metadata). If `version` is 2, keywords that OpenAPI v2 does not support are removed.
  */
 export function publishedSchema(
   schema: JsonSchema,

@@ -18,7 +18,10 @@ import { validateListTypes, validateValue } from "./value_validation.ts";
 const types: readonly string[] = ["array", "boolean", "integer", "number", "object", "string"];
 const resourceFields: readonly string[] = ["apiVersion", "kind", "metadata"];
 
-/** The keywords that are allowed at the root if there is a status subresource, in Kubernetes' order and spelling. */
+/**
+ * The keywords that are allowed at the root if there is a status subresource. An error message quotes this string, so
+ * its order and spelling match Kubernetes.
+ */
 const rootKeywords =
   "Description Type Format Title Maximum ExclusiveMaximum Minimum ExclusiveMinimum MaxLength MinLength Pattern MaxItems MinItems UniqueItems MultipleOf Required Items Properties ExternalDocs Example XPreserveUnknownFields XValidations";
 const allowedAtRoot = new Set([

@@ -10,9 +10,9 @@ const intOrString: readonly JsonSchema[] = [{ type: "integer" }, { type: "string
 const metadataFields: readonly string[] = ["name", "generateName"];
 
 /**
- * Returns the reasons why a schema is not structural. In a structural schema, every field declares its type outside of
- * allOf, anyOf, oneOf and not. The rules and messages match Kubernetes (KEP "Vanilla OpenAPI Subset: Structural
- * Schema").
+ * Returns the reasons why a schema is not structural. In a structural schema, every field declares its type outside the
+ * logical keywords (`allOf`, `anyOf`, `oneOf` and `not`). The rules and messages match Kubernetes (KEP "Vanilla OpenAPI
+ * Subset: Structural Schema").
  */
 export function structuralProblems(schema: JsonSchema, path: string): FieldError[] {
   const errors = [...invariantErrors(schema, "root", path), ...completenessErrors(schema, schema, path, path)];
@@ -84,7 +84,10 @@ function typeErrors(type: string, { level, path, embedded, untyped }: SchemaCont
   return level === "root" && type !== "object" ? [invalidValue(at, type, "must be object at the root")] : [];
 }
 
-/** Checks the types of kind, apiVersion and metadata. The root's metadata may restrict only name and generateName. */
+/**
+ * Checks the declared types of kind, apiVersion and metadata. At the root, the metadata schema may constrain only name
+ * and generateName.
+ */
 function resourceErrors(properties: Readonly<Record<string, JsonSchema>>, level: Level, path: string): FieldError[] {
   const errors: FieldError[] = [];
   for (const [name, type] of [
@@ -110,8 +113,8 @@ function resourceErrors(properties: Readonly<Record<string, JsonSchema>>, level:
 }
 
 /**
- * Checks that allOf, anyOf, oneOf and not contain only value validations, except for the standard int-or-string
- * pattern.
+ * Checks that `allOf`, `anyOf`, `oneOf` and `not` contain only value validations. The one exception is the standard
+ * `anyOf` for int-or-string fields, which may declare types.
  */
 function logicalKeywordErrors(schema: JsonSchema, level: Level, path: string): FieldError[] {
   const { allOf = [], anyOf = [], oneOf = [], not } = schema;
@@ -165,8 +168,8 @@ function nestedValidationErrors(schema: JsonSchema, level: Level, path: string):
 }
 
 /**
- * Checks that every field used in allOf, anyOf, oneOf or not is also declared outside these keywords. As in Kubernetes,
- * only the root schema's allOf, anyOf, oneOf and not are checked.
+ * Checks that every field used inside a logical keyword of `nested` is also declared in `schema`. As in Kubernetes,
+ * this check starts only from the root schema's logical keywords.
  */
 function completenessErrors(nested: JsonSchema, schema: JsonSchema, at: string, nestedPath: string): FieldError[] {
   const { allOf = [], anyOf = [], oneOf = [], not } = nested;

@@ -20,10 +20,11 @@ const defaultWorkLimit = 1_000_000;
 export interface ValueValidationOptions {
   /** The previous value, on an update. Unchanged values are not validated (ratcheting, KEP-4008). */
   readonly old?: unknown;
-  /** If absent, patterns are not checked. */
+  /** Compiles the schema's patterns. Without it, patterns are not checked. */
   readonly compiler?: SchemaCompiler | undefined;
   /**
-   * The maximum number of values to visit, including repeat visits for allOf, anyOf and oneOf, before validation fails.
+   * Validation fails after this many units of work (see `defaultWorkLimit`). Each allOf, anyOf or oneOf alternative
+   * visits the value again, and so adds to the cost.
    */
   readonly workLimit?: number;
 }
@@ -121,7 +122,8 @@ class ValueValidator {
   #checkString(schema: JsonSchema, value: string, path: string): void {
     const { minLength = 0, maxLength, pattern, format } = schema;
     if (minLength > 0 || maxLength !== undefined) {
-      // Count code points as Go does, not UTF-16 code units.
+      // Count code points, as Go does. A code point takes at most two UTF-16 units, so a string more than twice as long
+      // as both limits exceeds them and needs no exact count.
       const length = value.length > 2 * Math.max(minLength, maxLength ?? 0) ? value.length / 2 : [...value].length;
       if (maxLength !== undefined && length > maxLength) this.#add(tooLongValue(path, maxLength));
       if (length < minLength) this.#addInvalid(path, value, `should be at least ${minLength} chars long`);

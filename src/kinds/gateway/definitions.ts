@@ -5,8 +5,8 @@ import type { Observed } from "../kind.ts";
 type Definition = Observed<CustomResourceDefinition>;
 
 /**
- * Loads the built-in Gateway API CRDs, which are served until a user installs their own. The kinds are therefore
- * available from the start, and `kubectl apply -f standard-install.yaml` or a chart with the CRDs causes no conflict.
+ * Loads the built-in Gateway API CRDs, which make the Gateway API available without any setup. They are served only
+ * until a user installs their own, so installing the CRDs with kubectl or a Helm chart causes no conflict.
  *
  * scripts/gateway_definitions.ts generates definitions.json, which holds the compressed CRDs and records their source.
  */
@@ -17,6 +17,7 @@ export async function loadGatewayDefinitions(): Promise<readonly Definition[]> {
     new TextDecoder().decode(brotliDecompressSync(Buffer.from(packed.brotli, "base64"))),
   ) as readonly Pick<Definition, "metadata" | "spec">[];
   return published.map(({ metadata, spec }) => {
+    // All versions have the same schema, so definitions.json stores it only in the first version.
     const [first] = spec.versions;
     return {
       apiVersion: "apiextensions.k8s.io/v1",

@@ -4,8 +4,8 @@ import { message } from "../schema.ts";
 export const gatewayGroup = "gateway.networking.k8s.io";
 
 /**
- * Creates the kind that in-process clients use to request Gateway API objects. Schemas, defaults and columns come from
- * the CRDs: the built-in ones (definitions.ts), or those that a user has installed.
+ * Defines a minimal `Kind` that lets Wherry's own components request Gateway API objects. Its schema and columns are
+ * empty, because the API server takes those from the CRDs, whether built in (definitions.ts) or installed by a user.
  */
 export function gatewayKindOf<T extends KubeObject>(
   names: Pick<Kind, "version" | "kind" | "plural" | "namespaced">,

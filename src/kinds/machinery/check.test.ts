@@ -67,7 +67,7 @@ describe("checking a valid object", () => {
       const { spec } = checkObject(podKind, pod(seconds)).object;
       expect(stringifyJson(spec?.terminationGracePeriodSeconds)).toBe(seconds);
     }
-    // Typed clients would fail to decode any list that contained such an object.
+    // A larger value must be rejected, because Go clients could not decode any list that contained the object.
     expect(() => checkObject(podKind, pod("9223372036854775808"))).toThrow("of type int64");
   });
 

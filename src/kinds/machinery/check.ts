@@ -68,7 +68,7 @@ export function checkObject<T extends KubeObject>(
     if (error instanceof TypeMismatch) throw cannotHandleError(error.message);
     throw error;
   }
-  // Safe cast: as in checkMessage, because defineKind ensures that `T` is inferred from `kind.schema`.
+  // Safe cast: the object was checked against `kind.schema`, and defineKind infers `T` from that schema.
   let object = checked.object as T;
   const { apiVersion, kind: givenKind } = object;
   if (apiVersion !== undefined && apiVersion !== "" && apiVersion !== kind.apiVersion)
@@ -90,8 +90,8 @@ function withSpec(kind: Pick<AnyKind, "schema" | "custom">, value: unknown): unk
 
 const problemLimit = 100;
 /**
- * The maximum length of a field path in a message. A path can contain a map key, which may be as long as the request
- * body.
+ * The maximum length of a field path in an error message. A path can contain a map key, which may be as long as the
+ * request body.
  */
 export const maxPathLength = 2048;
 
@@ -144,7 +144,7 @@ class CheckState {
   }
 }
 
-/** Truncates client input before it is quoted in a message. */
+/** Truncates client input before it is quoted in an error message. */
 export function truncate(text: string, maxLength: number): string {
   return text.length > maxLength ? `${text.slice(0, maxLength)}...` : text;
 }
@@ -169,7 +169,7 @@ interface Plan {
   readonly check: Check;
 }
 
-/** Each message's checks are built on first use, and cached. */
+/** Each message type's checker is built on first use, and cached. */
 const plans = new WeakMap<Message, Plan>();
 
 function planOf(message: Message): Plan {
@@ -181,7 +181,7 @@ function planOf(message: Message): Plan {
   const plan: Plan = {
     check: (value, state, goType) => checkFields(value, state, goType, structName, fields, required),
   };
-  // Cache the plan before building its fields, because a message may be recursive.
+  // Cache the checker before building its fields, because a message type may be recursive.
   plans.set(message, plan);
   for (const [name, field] of Object.entries(message.fields)) {
     const type = fieldType(field);
@@ -393,7 +393,7 @@ const scalarChecks: Readonly<Record<Exclude<Type["type"], "message" | "list" | "
     return canonicalBase64(value);
   },
   quantity(value, state, goType) {
-    // Go's decoder parses the raw JSON text, whatever its type.
+    // Convert a non-string value to its JSON text, because Go's decoder parses that text as the quantity.
     const text = typeof value === "string" ? value : stringifyJson(value);
     return state.onlyCanonicalQuantities
       ? checkReformattedQuantity(text, state, goType)

@@ -20,7 +20,8 @@ function rowOf(name: string, body: Record<string, unknown>): unknown[] {
   if (kind === undefined) throw new Error(`Cannot find a kind called ${name}`);
   const metadataOverrides = typeof body.metadata === "object" ? body.metadata : {};
   const checked = checkObject(kind, { status: {}, ...body, metadata: { ...metadata, ...metadataOverrides } }).object;
-  // Safe cast: `metadata` above has the fields that Observed requires.
+  // Safe cast: Observed is the type of a stored object, and `metadata` above has the server-set fields that it
+  // requires.
   const object = checked as Observed<KubeObject>;
   return kind.columns.map((column) => column.cell(object, now));
 }

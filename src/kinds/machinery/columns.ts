@@ -30,8 +30,8 @@ export function wide<T>(column: Column<T>): Column<T> {
 }
 
 /**
- * Joins the first three items and appends the number omitted, such as "a,b,c + 2 more...". Returns `none` for an empty
- * list.
+ * Joins the first three items and appends the number omitted, such as "a,b,c + 2 more...". Returns `emptyText` for an
+ * empty list.
  */
 export function shortList(items: readonly string[], none: string): string {
   if (items.length === 0) return none;

@@ -1,8 +1,8 @@
 import type { Field, Message, Type } from "../schema.ts";
 
 /**
- * The Go type names of fields that have a named type. Kubernetes' error messages include these names, and users search
- * for them. The type names of all other fields are derived from their schema types.
+ * The Go type of each field whose type has its own name in Go, such as v1.RestartPolicy. Kubernetes' error messages
+ * include these names, and users search for them. For all other fields, the Go type is derived from the schema.
  */
 const namedTypes: Readonly<Record<string, string>> = {
   "ObjectMeta.uid": "types.UID",

@@ -163,7 +163,10 @@ export const labelValueProblems: NameCheck = (value) => {
   return problems;
 };
 
-/** An IANA service name, used for container ports and for references to them in probes and targetPort. */
+/**
+ * Validates a port name, which must be an IANA service name. Port names appear in container ports, probes and
+ * targetPort.
+ */
 export const portNameProblems: NameCheck = (value) => {
   const problems: string[] = [];
   if (byteLength(value) > 15) problems.push(tooManyCharacters(15));
@@ -256,7 +259,7 @@ const rules: Readonly<Record<NameRule, NameCheck>> = {
  * or "." because a random suffix is appended.
  */
 export function nameProblems(rule: NameRule, value: string, isPrefix = false): string[] {
-  // Like Kubernetes, replace the trailing character with a letter.
+  // As in Kubernetes, a prefix's trailing "-" or "." is replaced with a letter before validation.
   return rules[rule](
     isPrefix && /[-.]$/.test(value) && rule !== "path" && rule !== "ip" ? `${value.slice(0, -1)}a` : value,
   );

@@ -1,7 +1,8 @@
 /**
- * Lists which zero values Kubernetes omits from JSON. This information exists only in Kubernetes' Go types. It is
- * needed because a protobuf client sends every non-pointer field, even an empty one that JSON would omit. In a pointer
- * field, 0, false and "" are meaningful and are kept. `scripts/api_gaps.ts` compares these tables with k8s.io/api.
+ * Lists which zero values Kubernetes omits from JSON. This information exists only in Kubernetes' Go types. A protobuf
+ * client sends every non-pointer field, even if it is empty, so these tables are needed to drop the fields that JSON
+ * would omit. In a pointer field, 0, false and "" are meaningful and are kept. Each table maps a type name to
+ * space-separated field names. `scripts/api_gaps.ts` compares the tables with k8s.io/api.
  */
 
 /** Optional numbers and booleans that are not pointers. */
@@ -196,7 +197,10 @@ const keptStrings: Readonly<Record<string, string>> = {
   "io.k8s.apimachinery.pkg.apis.meta.v1.Preconditions": "resourceVersion uid",
 };
 
-/** Optional lists that are serialized even if empty, plus managedFields, which a client resets with an empty list. */
+/**
+ * Optional lists that are serialized even if empty. managedFields is also listed, because a client resets it by sending
+ * an empty list.
+ */
 const keptLists: Readonly<Record<string, string>> = {
   "io.k8s.api.autoscaling.v2.HorizontalPodAutoscalerStatus": "currentMetrics",
   "io.k8s.api.core.v1.ContainerImage": "names",
@@ -214,8 +218,8 @@ const keptLists: Readonly<Record<string, string>> = {
 };
 
 /**
- * Whether a zero value (0, false, "", an empty list or map) in this optional field means "not set". An empty object is
- * never omitted, because it can be meaningful, as in `emptyDir: {}`.
+ * Whether a zero value (0, false, "", an empty list or map) in this optional field means "not set". Unlike an empty
+ * map, an empty struct is never omitted, because it can be meaningful, as in `emptyDir: {}`.
  */
 export function omitsZero(message: string, field: string, type: string): boolean {
   const isListedIn = (table: Readonly<Record<string, string>>) => table[message]?.split(" ").includes(field) === true;

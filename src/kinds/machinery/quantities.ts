@@ -6,8 +6,8 @@ export type Quantities = ReadonlyMap<string, Quantity>;
 export const zero: Quantity = { nanos: 0n, format: "DecimalSI" };
 
 /**
- * Parses a map of quantity strings. Throws QuantityError for an invalid value, which cannot happen after a kind's
- * schema check.
+ * Parses a map of quantity strings. Throws QuantityError for an invalid value. Objects that have passed schema
+ * validation contain only valid quantities.
  */
 export function quantitiesOf(texts: Readonly<Record<string, string>> | undefined): Map<string, Quantity> {
   return new Map(Object.entries(texts ?? {}).map(([name, text]) => [name, parseQuantity(text)]));

@@ -37,7 +37,7 @@ const decimalExponents: ReadonlyMap<string, number> = new Map([
 ]);
 const decimalSuffixes: ReadonlyMap<number, string> = new Map([...decimalExponents].map(([s, e]) => [e, s]));
 const binarySuffixes = ["", "Ki", "Mi", "Gi", "Ti", "Pi", "Ei"];
-/** The largest accepted exponent. No real quantity comes near it, or near `maxTextLength`. */
+/** Limits on the exponent and on the length of the text. Both are far beyond any real quantity. */
 const maxExponent = 1000;
 const maxTextLength = 2 * maxExponent;
 
@@ -64,7 +64,9 @@ function powerOfTen(exponent: number, format: QuantityFormat): Scale {
   return exponent < 0 ? { numerator: 1n, denominator: power, format } : { numerator: power, denominator: 1n, format };
 }
 
-/** A cache of parsed quantities, because a cluster uses the same few repeatedly. It is cleared when full. */
+/**
+ * A cache of parsed quantities, because a cluster uses the same few values repeatedly. The cache is cleared when full.
+ */
 const parseCache = new Map<string, Quantity>();
 const parseCacheLimit = 2048;
 
@@ -164,6 +166,7 @@ function keepsOriginalSpelling(text: string): boolean {
   const digits = `${whole || "0"}${fraction}`;
   const binary = binarySuffixes.indexOf(suffix);
   if (binary > 0) {
+    // The conditions and constants below mirror the fast path of Kubernetes' ParseQuantity.
     const isExact = fraction === "" && digits.length + Math.trunc(binary * 3) <= 14;
     return isExact && Number(digits) % 8 !== 0;
   }

@@ -1,7 +1,7 @@
 /**
- * Validation ratcheting. A rule is "ratcheted" if it was added after objects that violate it may already have been
- * stored. Such a rule rejects new violations, but must not block updates to a stored object, stop a running workload or
- * fail a restore.
+ * Validation ratcheting. If a rule is added in a later release, objects that are already stored may violate it. Such a
+ * rule is marked as "ratcheted": it rejects new violations, but must not block updates to a stored object, stop a
+ * running workload or fail a restore.
  */
 import type { AnyKind, KubeObject } from "../kind.ts";
 import type { FieldError } from "../meta/status_error.ts";
@@ -16,8 +16,8 @@ export function ratcheted(errors: FieldError[]): FieldError[] {
 }
 
 /**
- * Like `ratcheted`, but the errors are never ignored on create. Use it for rules that protect the node, because a
- * client can falsely claim that a new object is being restored from a backup.
+ * Like `ratcheted`, but the rule is enforced on every create, even during a restore from a backup. Use it for rules
+ * that protect the node, because a client can falsely claim that it is restoring an object.
  */
 export function ratchetedOnUpdate(errors: FieldError[]): FieldError[] {
   for (const error of errors) errorsEnforcedOnCreate.add(error);
@@ -29,7 +29,7 @@ export function withoutRatcheted(errors: readonly FieldError[]): readonly FieldE
   return errors.filter((error) => !ratchetedErrors.has(error) || errorsEnforcedOnCreate.has(error));
 }
 
-/** Kinds that controllers create from the template of a stored object. */
+/** The resources (GROUP/PLURAL) whose objects a controller creates from a stored template. The core group is empty. */
 const templatedResources: readonly string[] = ["/pods", "apps/replicasets", "batch/jobs"];
 
 /**

@@ -43,7 +43,7 @@ export function updateProblems(kind: AnyKind, before: Body, after: Body): string
   return formatErrors([...metadata, ...(kind.validate?.(object, { old, nowMs }) ?? [])]);
 }
 
-/** The object that an update would store. */
+/** Returns the object that an update from `before` to `after` would store, and the old object that it would replace. */
 export function updated<T extends KubeObject>(
   kind: Kind<T>,
   before: Body,
@@ -59,7 +59,10 @@ export function updated<T extends KubeObject>(
   return { object, old };
 }
 
-/** The validation errors of a status update. */
+/**
+ * The validation errors of a status update. The old object is `body` with `oldStatus`. The new object is `body` with
+ * the top-level fields of `changes`.
+ */
 export function statusProblems(kind: AnyKind, before: Body, status: Body, after: Body): string[] {
   const old: Observed<KubeObject> = Object.assign(structuredClone(stored(kind, before)), { status });
   const object = Object.assign(buildObject(kind, before), after);

@@ -23,7 +23,10 @@ import {
 } from "./names.ts";
 import { ratcheted } from "./ratchet.ts";
 
-/** The result of a validation rule. The shared rules in this file each return the errors for the value at `path`. */
+/**
+ * The result of a validation rule. Each rule in this file takes a value and its field path (`path`), and returns the
+ * value's errors.
+ */
 export type Errors = FieldError[];
 
 export function checkName(check: NameCheck, value: string, path: string): Errors {
@@ -38,6 +41,10 @@ export const checkDnsLabel = (value: string, path: string) => checkName(dnsLabel
 export const checkDnsSubdomain = (value: string, path: string) => checkName(dnsSubdomainProblems, value, path);
 export const checkQualifiedName = (value: string, path: string) => checkName(qualifiedNameProblems, value, path);
 
+/**
+ * Validates an IP address. The rule against ambiguous forms, such as IPv4-mapped IPv6, is ratcheted: it rejects only
+ * new violations.
+ */
 export function checkIp(value: string, path: string): Errors {
   return [...checkName(ipProblems, value, path), ...ratcheted(checkName(ambiguousIpProblems, value, path))];
 }
@@ -58,7 +65,7 @@ export function checkPort(value: number | string, path: string): Errors {
   return typeof value === "number" ? checkPortNumber(value, path) : checkName(portNameProblems, value, path);
 }
 
-/** Checks that the value is in `allowed`. `absent` specifies whether an absent or empty value is an error. */
+/** Checks that the value is in `allowed`. An absent or empty value is an error only if `presence` is "required". */
 export function checkOneOf(
   value: string | undefined,
   allowed: readonly string[],

@@ -8,8 +8,8 @@ export interface Conversion<T extends KubeObject, Stored extends KubeObject> {
 }
 
 /**
- * Creates the `Versions` of a built-in resource. `conversions` maps each apiVersion other than the storage version to
- * its conversion. All conversions go through the storage version.
+ * Creates the converter (`Versions`) for a built-in resource that has several API versions. `conversions` has one entry
+ * per apiVersion, except for the storage version. All conversions go through the storage version.
  */
 export function versionsOf(
   resource: Pick<Versions, "group" | "plural" | "storedVersion">,
@@ -35,7 +35,8 @@ export function convertColumns<T extends KubeObject, Stored extends KubeObject>(
 ): Column<T>[] {
   return columns.map((column) => ({
     ...column,
-    // Safe casts: conversion preserves the metadata, spec and status that Observed requires.
+    // Safe casts: Observed, the type of a stored object, requires metadata, spec and status, and conversion preserves
+    // them.
     cell: (object, nowMs) => column.cell(conversion.toStored(object as DeepReadonly<T>) as Observed<Stored>, nowMs),
   }));
 }
@@ -46,13 +47,14 @@ export function updateViaStorageVersion<T extends KubeObject, Stored extends Kub
   object: T,
   change: (stored: Stored) => void,
 ): void {
-  // Safe casts: the copies are not shared.
+  // Casting away readonly is safe, because both clones are private to this function.
   const stored = structuredClone(conversion.toStored(object as DeepReadonly<T>)) as Stored;
   change(stored);
   const changed = structuredClone(conversion.fromStored(stored as DeepReadonly<Stored>)) as T;
   const { metadata } = object;
   replaceContents(object, changed);
-  // Keep the same metadata object, because the registry holds a reference to it.
+  // Update the metadata in place, because the API server's request handling still holds a reference to the original
+  // metadata object.
   if (metadata === undefined) return;
   replaceContents(metadata, changed.metadata ?? {});
   object.metadata = metadata;

@@ -79,8 +79,8 @@ export function matchesMap(selector: Labels, labels: Labels): boolean {
 const operators = { In: "in", NotIn: "notin", Exists: "exists", DoesNotExist: "!" } as const;
 
 /**
- * The terms of a LabelSelector object, sorted by key. Returns undefined for an absent selector, which matches nothing,
- * whereas an empty one matches everything. Throws SelectorError for an unknown operator.
+ * Returns the terms of a LabelSelector object, sorted by key. An absent selector yields undefined and matches nothing.
+ * An empty selector yields [] and matches everything. Throws SelectorError for an unknown operator.
  */
 export function requirementsOf(selector: DeepReadonly<LabelSelector> | undefined): LabelRequirements | undefined {
   if (selector === undefined) return undefined;

@@ -36,7 +36,10 @@ export function validateMetadata(kind: Pick<AnyKind, "nameRule" | "namespaced">,
   return errors;
 }
 
-/** Validates the metadata of an update, after the registry has restored the fields that users may not set. */
+/**
+ * Validates the metadata of an update. By this point, the API server has copied the server-managed fields from the old
+ * object.
+ */
 export function validateMetadataUpdate(metadata: ObjectMeta, old: DeepReadonly<ObjectMeta>): FieldError[] {
   const errors: FieldError[] = [];
   if (old.deletionTimestamp !== undefined) {

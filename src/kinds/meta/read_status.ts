@@ -15,8 +15,8 @@ const StatusBody = z.object({
 });
 
 /**
- * Parses the Status in a response body. If the body is not a Status, such as a proxy's error page, builds one from the
- * HTTP code and the body text.
+ * Parses the Status in a response body. If the body is not a Status, such as a proxy's error page, builds a Status from
+ * the HTTP code and the body text.
  */
 export function readStatus(code: number, body: string): StatusError {
   const status = StatusBody.safeParse(tryParseJson(body)).data;

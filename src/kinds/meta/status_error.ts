@@ -22,7 +22,9 @@ export interface FieldError {
   readonly message: string;
 }
 
-/** The maximum length of a value quoted in a message, so that each error does not repeat a large request body. */
+/**
+ * The maximum length of a value quoted in a message. Without a limit, every error could repeat a large request body.
+ */
 const maxShownLength = 4096;
 
 /** Formats a value as JSON, truncated to the limit. */
@@ -56,7 +58,7 @@ function formatWithin(value: unknown, budget: { left: number }): string {
  * would not fit in memory.
  */
 const maxErrors = 1000;
-/** The errors of the validation that is currently running. */
+/** The errors created so far in the current `validateWithErrorLimit` call, or undefined if no limit applies. */
 let currentErrors: FieldError[] | undefined;
 
 class ErrorLimitReached extends Error {}
@@ -112,7 +114,7 @@ export function invalidValue(field: string, value: unknown, detail: string): Fie
     message: withDetail(`Invalid value: ${formatValue(value)}`, detail),
   });
 }
-/** Like `invalidValue`, but without the value, for cases where it adds nothing to `detail`. */
+/** Like `invalidValue`, but omits the value from the message. Use it if `detail` already explains the problem. */
 export function invalidField(field: string, detail: string): FieldError {
   return recordError({ reason: "FieldValueInvalid", field, message: `Invalid value: ${detail}` });
 }
@@ -123,7 +125,7 @@ export function forbiddenValue(field: string, detail: string): FieldError {
   return recordError({ reason: "FieldValueForbidden", field, message: withDetail("Forbidden", detail) });
 }
 /**
- * Creates an "Unsupported value" error. The supported values are sorted by default. Set `inOrder` to keep the given
+ * Creates an "Unsupported value" error. The supported values are sorted by default. Set `keepOrder` to keep the given
  * order, as a few of Kubernetes' messages do.
  */
 export function notSupportedValue(
@@ -160,7 +162,10 @@ export interface StatusDetails {
   readonly retryAfterSeconds?: number;
 }
 
-/** Omits empty strings, such as the group of a pod, because some clients compare the serialized Status. */
+/**
+ * Omits fields that are empty strings, such as `group` for a core resource. Kubernetes omits them too, and some clients
+ * compare the serialized Status.
+ */
 function withoutEmpty<T extends object>(fields: T): Partial<T> {
   const result: Partial<T> = { ...fields };
   for (const key in result) if (result[key] === "") delete result[key];
@@ -211,7 +216,10 @@ export class StatusError extends Error {
 export interface ResourceName {
   readonly group: string;
   readonly plural: string;
-  /** For a resource with several versions, the canonical name to use in errors. It may be in another API group. */
+  /**
+   * Set if the resource has several API versions. Holds the canonical group and plural that all versions share, which
+   * errors use instead of the fields above. The canonical group may differ from `group`.
+   */
   readonly versions?: ResourceName;
 }
 

@@ -65,8 +65,8 @@ export function formatTime(milliseconds: number): string {
 }
 
 /**
- * Matches a time that is already canonical. Days after the 28th are excluded, because they must be checked against the
- * month.
+ * Matches a time that is already canonical and needs no parsing. Days 29 to 31 do not match, because `parse` must check
+ * that the month has that day.
  */
 const canonicalTimePattern = /^\d{4}-(0[1-9]|1[0-2])-(0[1-9]|1\d|2[0-8])T([01]\d|2[0-3]):[0-5]\d:[0-5]\dZ$/;
 

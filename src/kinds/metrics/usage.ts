@@ -43,6 +43,7 @@ const common = {
   version: "v1beta1",
   // The singular name is empty, as in metrics-server, because the names "pod" and "node" belong to the core group.
   singular: "",
+  // These kinds are served only while no APIService delegates this API to an extension server such as metrics-server.
   isFallback: true,
   verbs: ["get", "list"],
 } as const;

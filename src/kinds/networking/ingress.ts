@@ -118,7 +118,10 @@ function checkHost(host: string, path: string): Errors {
 const checkNotIpAddress = (value: string, path: string): Errors =>
   ipFamily(value) === undefined ? [] : [invalidValue(path, value, "must be a DNS name, not an IP address")];
 
-/** Validates a reference to any object in the namespace. The rules for its name depend on its kind. */
+/**
+ * Validates a reference to an object of any kind. Naming rules differ between kinds, so the name only has to be a valid
+ * path segment.
+ */
 export function checkLocalReference(
   reference: { readonly apiGroup?: string | undefined; readonly kind: string; readonly name: string },
   path: string,
@@ -195,8 +198,8 @@ function validateStatus({ status }: Ingress): Errors {
 
 function hostsText(rules: DeepReadonly<IngressRule[]>): string {
   const hosts: string[] = [];
-  // As in Kubernetes, the "+ N more" suffix appears once three hosts are listed, and N also counts rules without a
-  // host.
+  // As in Kubernetes, at most three hosts are listed. If more rules follow, "+ N more..." is appended. N counts all
+  // other rules, even those without a host.
   for (const { host = "" } of rules) {
     if (hosts.length === 3) return `${hosts.join(",")} + ${rules.length - 3} more...`;
     if (host !== "") hosts.push(host);

@@ -113,7 +113,10 @@ function validatePeer(peer: DeepReadonly<NetworkPolicyPeer>, path: string): Erro
   return errors;
 }
 
-/** Returns all ingress and egress rules. `at` is a rule's field path, and `peersField` is the name of its peer list. */
+/**
+ * Returns all ingress and egress rules. `rulePath` is a rule's field path, and `peersField` is the name of its peer
+ * list.
+ */
 function rulesOf({ ingress = [], egress = [] }: DeepReadonly<NetworkPolicySpec>) {
   return [
     ...ingress.map(({ ports = [], from = [] }, index) => ({

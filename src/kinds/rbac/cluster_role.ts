@@ -22,8 +22,8 @@ export const ClusterRole = message("io.k8s.api.rbac.v1.ClusterRole", {
 export type ClusterRole = Infer<typeof ClusterRole>;
 
 /**
- * The ClusterRole kind. If a role has an aggregationRule, a controller sets its `rules` to the combined rules of all
- * ClusterRoles that match any of its selectors.
+ * The ClusterRole kind. If a ClusterRole has an aggregationRule, a controller fills in the role's `rules` from all
+ * ClusterRoles that the aggregationRule selects.
  */
 export const clusterRoleKind = defineKind<typeof ClusterRole>({
   group: rbacGroup,

@@ -14,8 +14,9 @@ export function includesOrWildcard(list: readonly string[], requested: string): 
 }
 
 /**
- * Whether a rule's resource list covers `resourcePath` (a resource or "resource/subresource"). "*" covers every
- * resource and subresource. "*" followed by "/scale" covers that subresource of every resource.
+ * Whether a rule's resource list covers `resourcePath` (a resource or "resource/subresource"). The entry "*" covers
+ * every resource and subresource. An entry can also use "*" for the resource part only, for example to cover the scale
+ * subresource of every resource.
  */
 export function coversResource(list: readonly string[], resourcePath: string): boolean {
   if (includesOrWildcard(list, resourcePath)) return true;
@@ -36,7 +37,7 @@ function trimTrailingStars(text: string): string {
   return text.slice(0, end);
 }
 
-/** One verb on one target. */
+/** Permission for one verb on one target. The target is a non-resource URL path or a resource. */
 export type Grant =
   | { readonly verb: string; readonly path: string }
   | { readonly verb: string; readonly group: string; readonly resource: string; readonly name: string | undefined };
@@ -52,8 +53,8 @@ export class TooManyGrants extends Error {
 }
 
 /**
- * Returns the grants in the `requested` rules that no rule in `held` covers. Throws TooManyGrants if there are too many
- * to check.
+ * Returns the grants that the `requested` rules allow but the `held` rules do not. Throws TooManyGrants if there are
+ * too many grants to check.
  */
 export function missingGrants(held: readonly Rule[], requested: readonly Rule[]): Grant[] {
   const missing: Grant[] = [];

@@ -68,8 +68,8 @@ export const deviceTaintRuleKind = defineKind<typeof DeviceTaintRule>({
     taint.timeAdded ??= metadata?.creationTimestamp;
   },
   /**
-   * Resets `timeAdded` when the effect changes, unless the client sets a new value. Toleration periods are measured
-   * from that time.
+   * Sets `timeAdded` to the current time when the effect changes, unless the client also changes `timeAdded`. This
+   * matters because tolerationSeconds is counted from `timeAdded`.
    */
   prepareForUpdate({ spec: { taint } }, { spec: { taint: old } }, nowMs) {
     taint.timeAdded ??= old.timeAdded;

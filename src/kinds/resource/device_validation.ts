@@ -22,7 +22,10 @@ import type {
   OpaqueDeviceConfiguration,
 } from "./device_request.ts";
 
-/** The maximum number of requests, constraints, configurations or selectors in one list. */
+/**
+ * The maximum length of a list of requests, constraints, configurations or selectors in dynamic resource allocation
+ * (DRA).
+ */
 export const maxDeviceItems = 32;
 const maxSubrequests = 8;
 /** The maximum size of a CEL expression or of opaque parameters. */
@@ -159,6 +162,7 @@ export function requestNamesOf({ requests = [] }: DeepReadonly<DeviceClaim>): Re
   );
 }
 
+/** Validates a list of references to a claim's requests. Each name must be unique and must be in `declaredNames`. */
 export function checkRequestNames(
   names: readonly string[] | undefined,
   requestNames: ReadonlySet<string>,

@@ -142,7 +142,7 @@ function validateAllocation(allocation: AllocationResult, claim: ResourceClaim, 
       ...checkBindingConditions(result, at),
       ...checkShareId(result.shareID, `${at}.shareID`),
     ]),
-    // The limit is doubled, because this list has the configurations of both the class and the claim.
+    // The limit is doubled, because this list has the configurations of both the DeviceClass and the ResourceClaim.
     ...checkList(devices.config, 2 * maxDeviceItems, `${path}.devices.config`, ({ source, requests, opaque }, at) => [
       ...checkOneOf(source, ["FromClaim", "FromClass"], `${at}.source`, "required"),
       ...checkRequestNames(requests, requestNames, `${at}.requests`),

@@ -50,7 +50,7 @@ export const resourceSliceKind = defineKind<typeof ResourceSlice>({
     "spec.driver": ({ spec }) => spec.driver,
     "spec.pool.name": ({ spec }) => spec.pool.name,
   },
-  /** Sets timeAdded to now on taints that have none. */
+  /** Defaults each taint's timeAdded to the slice's creation time. */
   prepareForCreate({ spec, metadata }) {
     for (const { taints = [] } of spec.devices ?? [])
       for (const taint of taints) taint.timeAdded ??= metadata?.creationTimestamp;

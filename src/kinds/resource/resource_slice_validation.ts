@@ -32,8 +32,8 @@ type Spec = DeepReadonly<ResourceSliceSpec>;
 
 const maxDevices = 128;
 /**
- * The maximum number of devices in a slice if any device has taints or consumes counters, because such devices are
- * larger.
+ * A lower limit that replaces `maxDevices` if any device in the slice has taints or consumes counters. Such devices
+ * take more space to store.
  */
 const maxLargeDevices = 64;
 const maxCounterSets = 8;
@@ -230,7 +230,10 @@ function validateCapacity({ value, requestPolicy }: DeepReadonly<DeviceCapacity>
 
 const isLessThan = (a: string, b: string) => compareQuantities(parseQuantity(a), parseQuantity(b)) < 0;
 
-/** Validates the amounts of a shared device's capacity that may be requested, and the default amount. */
+/**
+ * Validates the requestPolicy of a shareable device. The policy defines how much capacity a claim may request, and the
+ * default amount.
+ */
 function validatePolicy(capacity: string, policy: DeepReadonly<CapacityRequestPolicy>, path: string): Errors {
   const { default: defaultValue, validValues = [], validRange } = policy;
   if (validValues.length > 0 && validRange !== undefined)

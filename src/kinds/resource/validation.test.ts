@@ -6,6 +6,7 @@ import { resourceClaimKind } from "./resource_claim.ts";
 import { resourceSliceKind } from "./resource_slice.ts";
 
 type Fields = Record<string, unknown>;
+/** A minimal value for the `exactly` field of a device request. */
 const exactly = { deviceClassName: "gpu" };
 const claim = (devices: Fields) => ({ spec: { devices } });
 const slice = (spec: Fields) => ({

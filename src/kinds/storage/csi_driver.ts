@@ -140,8 +140,8 @@ export const csiDriverKind = defineKind<typeof CSIDriver>({
     if ((spec.volumeLifecycleModes ?? []).length === 0) spec.volumeLifecycleModes = ["Persistent"];
   },
   /**
-   * Increments the generation only if a field that affects a running driver changes. The generation is unset until the
-   * first such change.
+   * Increments the generation only for changes that affect a running driver. The generation is unset until the first
+   * such change.
    */
   prepareForUpdate({ spec, metadata }, old) {
     const generationFields = ["tokenRequests", "requiresRepublish", "seLinuxMount"] as const;

@@ -14,7 +14,10 @@ export function attachedVolumeName(driver: string, volumeHandle: string): string
   return `kubernetes.io/csi/${driver}^${volumeHandle}`;
 }
 
-/** The VolumeAttachment name for an `attachedVolumeName`. Returns undefined if it is not a CSI volume. */
+/**
+ * Converts a result of `attachedVolumeName` to the name of the volume's VolumeAttachment. Returns undefined for a
+ * volume that does not use CSI.
+ */
 export function attachmentOf(attachedVolume: string, nodeName: string): string | undefined {
   const [, driver, handle] = /^kubernetes\.io\/csi\/([^^]+)\^(.+)$/s.exec(attachedVolume) ?? [];
   return driver === undefined || handle === undefined ? undefined : attachmentName(driver, handle, nodeName);

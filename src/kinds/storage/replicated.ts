@@ -1,8 +1,11 @@
 /**
  * Defines volumes of the `replicated` StorageClass: the class parameters, the PersistentVolume, and the replica record
- * that stores the replication state. The holder is the node whose pods write to the volume, and the standby is the node
- * that receives copies. An epoch is the period during which one node is the holder. A group is a set of volumes that
- * workloads use together. See src/additions/volumes/replication/DESIGN.md.
+ * that stores the replication state. See src/additions/volumes/replication/DESIGN.md. Terms:
+ * - Holder: the primary node, whose pods write to the volume.
+ * - Standby: the node that receives copies.
+ * - Epoch: the period during which one node is the holder.
+ * - Lease: the holder's time-limited permission to write, which it must keep renewing.
+ * - Group: a set of volumes that workloads use together.
  */
 import * as z from "zod/mini";
 import type { PersistentVolume } from "../core/persistent_volume.ts";
@@ -24,13 +27,13 @@ export const replicaAnnotation = "wherry.io/replica";
 /** How often a changed volume is copied to its standby. */
 export const copyIntervalMs = 10_000;
 /**
- * How long the holder waits for the standby to confirm a copy. After that, copying counts as stalled, and the holder
- * sets `copiedAt` in the record, even if the state is still Protected.
+ * How long the holder waits for the standby to confirm a copy. After this time, copying counts as stalled. The holder
+ * then sets `copiedAt` in the replica record, even if the state is still Protected.
  */
 export const stallMs = 25_000;
 /**
- * How long the record stays in the state Fencing, to ensure that the holder has stopped writing. It is the sum of the
- * holder's lease (15 s), its watchdog (10 s) and a margin (5 s).
+ * How long a volume stays in the state Fencing, to ensure that the holder has stopped writing. The value is the lease
+ * duration (15 s), plus the holder's watchdog timeout (10 s), plus a margin (5 s).
  */
 export const fencingMs = 30_000;
 const defaultMaxLossMs = 60_000;
@@ -42,8 +45,8 @@ export interface ReplicationParameters {
   /** The delay between the holder's failure and the standby's promotion. Undefined if promotion is manual. */
   readonly failoverAfterMs: number | undefined;
   /**
-   * The maximum acceptable data loss. If the copy is missing writes older than this, the volume is Behind and does not
-   * fail over automatically.
+   * The maximum acceptable data loss. If the standby lags by more than this time, the volume enters the state Behind
+   * and does not fail over automatically.
    */
   readonly maxLossMs: number;
 }
@@ -78,7 +81,7 @@ export const replicaStates = [
   "Alone",
   /** The standby has no complete copy of this epoch yet. */
   "Copying",
-  /** The standby has every write that is older than `maxLoss`. */
+  /** The standby lags by at most `maxLoss`. */
   "Protected",
   /** The standby's copy is too old or incomplete; `reason` has the cause. */
   "Behind",
@@ -108,33 +111,33 @@ const ReplicaRecord = z.object({
   /** A human-readable reason for the state. */
   reason: z.optional(z.string()),
   /**
-   * The standby has every write up to this time. Set only while copying has stalled, including when the holder has
-   * failed. It is absent if there is no copy. It is also absent while copies arrive on time, which avoids a store write
-   * for each copy.
+   * The time up to which the standby has every write. Set only if a copy exists and copying has stalled, for example
+   * because the holder has failed. While copies arrive on time, the field is absent, so that the record is not
+   * rewritten for each copy.
    */
   copiedAt: z.optional(z.string()),
   /**
-   * True while the holder is set up to stop writes if its lease expires. Only then may the volume fail over
-   * automatically.
+   * True while self-fencing is active: the holder stops writes when its lease expires. Automatic failover requires
+   * self-fencing.
    */
   armed: z.boolean(),
   /**
-   * Why a volume with `failoverAfter` cannot fail over right now. Reasons that `state` or `armed` already show are not
-   * repeated here.
+   * The reason why automatic failover is currently impossible although `failoverAfter` is configured. Not set if the
+   * reason is already clear from `state` or `armed`.
    */
   failoverBlocked: z.optional(z.string()),
   /**
-   * The sorted names of the volumes that workloads use together with this one, including itself. Absent if the volume
-   * is used alone.
+   * The sorted names of all volumes in this volume's group, including this volume. Absent if the volume is used alone.
    */
   group: z.optional(z.array(z.string())),
   /**
-   * True once the holder has sent a simultaneous snapshot of the whole group to a standby that retains group snapshots.
+   * True once the holder has sent the standby a snapshot of all the group's volumes from a single point in time. Set
+   * only if the standby retains such group snapshots.
    */
   copiedTogether: z.optional(z.boolean()),
   /**
-   * Identifies a copy that is identical to the volume while the volume is idle. Failing over to this copy loses no
-   * data, however old the copy is. Used only with `failoverAfter`.
+   * Set while the volume is idle. It identifies a copy that has all of the volume's data, so failing over to that copy
+   * loses nothing, even if it is old. Used only with `failoverAfter`.
    */
   idleCopy: z.optional(z.string()),
   /** The standbys that ran out of space for the copy since the volume was last Protected. */
@@ -146,7 +149,7 @@ const ReplicaRecord = z.object({
       action: z.enum(["switchover", "promote"]),
       /** The highest epoch stored on any node's disk at the time of the request. The next epoch must be higher. */
       afterEpoch: z.optional(z.int()),
-      /** The retained snapshot on that node to resume from. */
+      /** The snapshot to resume from. It is one of the snapshots that `node` has retained. */
       snapshot: z.optional(z.string()),
       /** True if the group's volumes may resume from different points in time. */
       allowMixed: z.optional(z.boolean()),
@@ -157,12 +160,17 @@ const ReplicaRecord = z.object({
     z.object({
       from: z.string(),
       at: z.string(),
+      // The cause of the promotion:
+      // - "switchover": a planned move without data loss.
+      // - "automatic": a failover.
+      // - "manual": a user promoted the standby's newest copy.
+      // - "chosen": a user selected another node or a specific snapshot, or resolved a conflict.
       kind: z.enum(["switchover", "automatic", "manual", "chosen"]),
       /** The snapshot that the new holder resumes from (default: its existing volume data, or else its newest copy). */
       snapshot: z.optional(z.string()),
       /**
-       * The group's other volumes, each with the snapshot that it resumes from. Set only in the record that commits the
-       * group's promotion.
+       * The group's other volumes, each with the snapshot that it resumes from. A group's promotion is committed by
+       * writing the record of one volume. Only that record has this field.
        */
       followers: z.optional(z.array(z.object({ volume: z.string(), snapshot: z.optional(z.string()) }))),
     }),
@@ -223,8 +231,8 @@ export function grantsLease(record: ReplicaRecord | undefined, nodeName: string)
 }
 
 /**
- * Returns the record with `armed` updated, or undefined if the node may not change it now. The holder must start
- * enforcing the lease before it sets `armed`, and may stop only after `armed: false` is committed.
+ * Returns the record with `armed` updated, or undefined if the node may not change that field now. The holder must
+ * enable self-fencing before it sets `armed`. It may disable self-fencing only after `armed: false` is committed.
  */
 export function withArmed(record: ReplicaRecord, nodeName: string, armed: boolean): ReplicaRecord | undefined {
   return grantsLease(record, nodeName) ? { ...record, armed } : undefined;

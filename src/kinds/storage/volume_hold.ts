@@ -22,12 +22,12 @@ export const VolumeHold = z.looseObject({
   /** When the hold was placed, in RFC 3339. */
   since: z.string(),
   /**
-   * Operation-specific state. An interrupted operation can be resumed under this hold only if it supplies identical
-   * data.
+   * Details that are specific to the operation. To resume an interrupted operation, the caller must supply the same
+   * details again.
    */
   data: z.optional(z.record(z.string(), z.string())),
   /**
-   * The pods that were stopped for the operation and that no controller would re-create. They are re-created when the
+   * The stopped pods that have no controller to re-create them. Wherry re-creates them from these manifests when the
    * hold is released.
    */
   pods: z.optional(z.array(z.object({ uid: z.string(), manifest: z.record(z.string(), z.unknown()) }))),
@@ -62,8 +62,8 @@ export function describeHold({ operation, reason, finish: finishCommand, cancel 
 }
 
 /**
- * Whether the volume is held by a "move", "adopt" or "restore" operation. During these operations, the API allows
- * changes to its node affinity and local path, and the scheduler does not schedule pods that use it.
+ * Whether the hold belongs to an operation that may change where the volume's data is stored. During such an operation,
+ * the API allows changes to the volume's node affinity and local path, and pods that use the volume are not scheduled.
  */
 export function isRelocating(volume: AnnotatedObject): boolean {
   const operation = holdOf(volume)?.operation;

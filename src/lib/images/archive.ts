@@ -29,7 +29,7 @@ export interface ArchiveContents {
   readonly documents: Map<string, Uint8Array>;
 }
 
-/** One platform of one image, with all of its files present. */
+/** An image in the archive, for a single platform. All of its files are present. */
 export interface ArchivedImage {
   readonly names: readonly string[];
   readonly platform: Platform;
@@ -53,7 +53,7 @@ const Config = z.object({
   rootfs: z.object({ diff_ids: z.array(z.string()).nullish() }),
 });
 
-/** The top-level files that name an archive's images. Without them, Docker loads nothing. */
+/** The top-level files that list an archive's images and their names. Without these files, Docker loads nothing. */
 const entryPoints = ["oci-layout", "index.json", "repositories", "manifest.json"];
 const maxDocumentBytes = 4 << 20;
 const maxTotalDocumentBytes = 64 << 20;
@@ -187,8 +187,8 @@ function selectVariant({ sizes, links }: ArchiveContents, image: DescribedImage,
   }
   const missingLayerCount = ({ layers, diffIds }: (typeof variants)[number]) =>
     diffIds.filter((_, at) => !sizes.has(links.get(layers[at] ?? "") ?? layers[at] ?? "")).length;
-  // Check only the preferred variant. Docker runs the native variant even if it is incomplete and a compatible one is
-  // complete.
+  // If the architecture is known, check only the preferred variant. Docker always picks the native variant, even an
+  // incomplete one, so a complete 32-bit variant would not help.
   const completeVariant = (architecture === undefined ? runnableVariants : runnableVariants.slice(0, 1)).find(
     (entry) => missingLayerCount(entry) === 0,
   );
@@ -214,8 +214,8 @@ export function archivedImages(contents: ArchiveContents, architecture?: string)
 }
 
 /**
- * Builds a `manifest.json` from which the classic store loads these images. Returns undefined if the archive's manifest
- * already lists them.
+ * Builds a `manifest.json` that makes the classic store load these images. Returns undefined if the existing
+ * `manifest.json` already lists them.
  */
 export function replacementManifest(contents: ArchiveContents, images: readonly ArchivedImage[]) {
   const key = ({ config, layers }: Omit<ArchivedImage, "names">) => [config, ...layers].join();
@@ -232,7 +232,10 @@ export function replacementManifest(contents: ArchiveContents, images: readonly 
 export interface VerifyOptions {
   /** The architecture of the node that loads the archive. */
   readonly architecture?: string;
-  /** Layers to leave out of the copy, because the node has them. They must still be in the original. */
+  /**
+   * The paths of layers to leave out of the copy, because the node already has them. The input archive must still
+   * contain these layers.
+   */
   readonly omitted?: ReadonlySet<string>;
   /** Makes the copy contain only the first image, under this name. Use it for an archive from an untrusted source. */
   readonly rename?: string;

@@ -50,8 +50,8 @@ function canonicalize(value: unknown): unknown {
 export function contentDigestOf({ Os, Architecture, RootFS, Config }: ImageInspection): string | undefined {
   if (!RootFS?.Layers.length) return undefined;
   const content = [Os, Architecture, RootFS.Layers, settings.map((name) => canonicalize(Config?.[name]))];
-  // ONBUILD triggers affect the images that are built on this one. They are added only if there are any, because
-  // digests without them are stored in the nodes' records of pulls.
+  // Include ONBUILD triggers, because they affect derived images. If there are no triggers, append nothing. This keeps
+  // the digest equal to the digests that nodes have already stored for pulled images.
   const triggers = canonicalize(Config?.OnBuild);
   return createHash("sha256")
     .update(JSON.stringify(triggers === null ? content : [...content, triggers]))
@@ -64,11 +64,12 @@ export function contentDigestOf({ Os, Architecture, RootFS, Config }: ImageInspe
  */
 export function sourcesOf(image: ImageInspection, reportsIdentity: boolean): readonly string[] | undefined {
   const { Id, RepoDigests, Descriptor, Identity, Parent } = image;
-  // The containerd store makes up a RepoDigests entry for every name from the image ID, so its entries do not show that
-  // the image came from a registry.
+  // In the classic store, RepoDigests lists the source repositories. The containerd store instead generates an entry
+  // NAME@IMAGE_ID for every name, even for local images, so there the entries prove nothing.
   const isContainerd = Descriptor || Identity || RepoDigests.some((reference) => reference.endsWith(`@${Id}`));
   if (!isContainerd) return RepoDigests.map((reference) => reference.replace(/@.*/, ""));
-  // A pulled image's descriptor has no annotations, so an image with annotations was loaded or built by BuildKit.
+  // A pulled image's descriptor has no annotations. An image with annotations therefore came from `docker load` or from
+  // a BuildKit build.
   if (Object.keys(Descriptor?.annotations ?? {}).length > 0) return [];
   if (reportsIdentity) return (Identity?.Pull ?? []).map(({ Repository }) => Repository);
   return Parent ? [] : undefined;

@@ -24,7 +24,7 @@ export function canRun(architecture: string, image: Platform): boolean {
   );
 }
 
-/** Returns an error message if the node cannot run any of the image's platforms, or undefined if it can run one. */
+/** Returns an error message if the node can run none of the image's platforms. Otherwise returns undefined. */
 export function platformProblem(image: string, platforms: readonly Platform[], architecture: string) {
   if (platforms.some((platform) => canRun(architecture, platform))) return undefined;
   const nodePlatform = `linux/${goArchitecture(architecture)}`;

@@ -15,11 +15,13 @@ interface SourceText {
 }
 const json: SourceText = JSON as typeof JSON & SourceText;
 
-/** Only texts with this many consecutive digits need the slower parser. */
+/**
+ * A quick first check. An integer above 2^53 has at least 16 digits, so a text without a match can use the fast parser.
+ */
 const manyDigits = /\d{16}/;
 /**
- * Matches 16 digits only where a JSON number can start, so not inside a hash. This pattern is slower than `manyDigits`,
- * so it is tested second.
+ * Matches 16 digits at a position where a JSON number can start. This excludes digits inside a string such as a SHA-256
+ * digest. The pattern is slower than `manyDigits`, so it is tested second.
  */
 const longNumber = /(?:^|[\s:,[])-?\d{16}/;
 
@@ -51,7 +53,10 @@ export function stringifyJson(value: unknown, indent?: string): string {
   }
 }
 
-/** Converts a bigint to a number if no precision is lost, or if it is outside int64 (where Go also uses a float). */
+/**
+ * Converts a bigint to a number if no precision is lost. A value outside the int64 range is also converted, because Go
+ * reads it as a float. Any other value stays a bigint.
+ */
 export function narrowInteger(integer: bigint): bigint | number {
   const number = Number(integer);
   return Number.isSafeInteger(number) || BigInt.asIntN(64, integer) !== integer ? number : integer;

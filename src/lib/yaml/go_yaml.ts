@@ -189,7 +189,10 @@ function styleOf(
   return allowedStyles.single ? "single" : "double";
 }
 
-/** Whether the text needs no escapes. As in go-yaml, characters outside the Basic Multilingual Plane do need them. */
+/**
+ * Whether the text can be written without escapes. As in go-yaml, characters outside the Basic Multilingual Plane must
+ * be escaped.
+ */
 function isPrintable(text: string): boolean {
   return /^[\n\u0020-\u007e\u00a0-\ud7ff\ue000-\ufefe\uff00-\ufffd]*$/u.test(text);
 }
@@ -253,7 +256,8 @@ function naturalOrder(a: string, b: string): number {
     const [xIsLetter, yIsLetter] = [isLetter(x), isLetter(y)];
     if (xIsLetter && yIsLetter) return x < y ? -1 : 1;
     if (xIsLetter || yIsLetter) return yIsLetter ? -1 : 1;
-    // A zero is significant if it follows a non-zero digit.
+    // Zeros count if they follow a non-zero digit in the common prefix, as in "100". Prepend a "1" in that case, so
+    // that they are not read as leading zeros.
     let before = at - 1;
     while (isDigit(as[before]) && as[before] === "0") before--;
     const leadingDigit = (x === "0" || y === "0") && isDigit(as[before]) ? "1" : "";

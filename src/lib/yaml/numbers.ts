@@ -26,7 +26,10 @@ function numberTag(name: "int" | "float"): ScalarTag {
   };
 }
 
-/** Parses an unquoted scalar as go-yaml does, or returns undefined for a string. 64-bit integers are exact. */
+/**
+ * Parses an unquoted scalar as a number, as go-yaml does. Returns undefined if go-yaml would read it as a string.
+ * 64-bit integers keep their full precision.
+ */
 export function parseYamlNumber(text: string): number | bigint | undefined {
   const withoutUnderscores = text.startsWith(".") ? text : text.replaceAll("_", "");
   const [, sign = "", digits = ""] = /^([-+]?)(\d[\da-zA-Z]*)$/.exec(withoutUnderscores) ?? [];

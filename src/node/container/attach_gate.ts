@@ -16,7 +16,10 @@ export class AttachGate {
     this.#clock = clock;
   }
 
-  /** Resolves when a client has attached to the created container `id`, after a minute, or on abort. */
+  /**
+   * Waits until a client attaches to the container, which has been created but not started. Also returns after
+   * `attachTimeoutMs`, or when `signal` is aborted.
+   */
   async wait(podUid: string, container: string, id: string, signal: AbortSignal): Promise<void> {
     const [key, attached] = [`${podUid}/${container}`, new AbortController()];
     this.#waitingContainers.set(key, { id, attached });

@@ -2,7 +2,7 @@ import { nextBackoffMs } from "../../lib/backoff.ts";
 
 /**
  * Exponential back-off by key, as in the Kubernetes kubelet: the first retry is immediate, then the delay is 10 s, 20 s
- * and so on, up to five minutes. A key's delay is reset if the key has no failure for twice the maximum delay. Times
+ * and so on, up to five minutes. By default, the delay is reset after ten minutes without a failure. Times
  * are milliseconds on the caller's clock.
  */
 export class BackOff {
@@ -17,7 +17,7 @@ export class BackOff {
     this.#maxMs = maxMs;
   }
 
-  /** The remaining delay before a failure at `failedMs` may be retried; 0 if it may be retried now. */
+  /** Returns how much longer to wait before retrying, or 0 to retry now. `failedMs` is the time of the failure. */
   remainingDelayMs(key: string, failedMs: number, nowMs: number): number {
     const entry = this.#entries.get(key);
     if (entry === undefined || failedMs - entry.updatedMs > this.#resetMs) return 0;

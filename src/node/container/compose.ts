@@ -1,4 +1,7 @@
-/** Applies the settings of a Compose service (wherry_api/deploy/compose_settings.ts) to its container. Pure. */
+/**
+ * Applies the settings of a Docker Compose service to its container. The settings come from a pod annotation (see
+ * wherry_api/deploy/compose_settings.ts). Does no I/O.
+ */
 
 import { z } from "zod";
 import {
@@ -17,7 +20,7 @@ import { hostnameOf } from "./config.ts";
 import { type AnyContainer, ConfigError } from "./environment.ts";
 import type { ContainerConfig, Mount, ObservedContainer, ObservedImage } from "./runtime.ts";
 
-/** A container label that holds the image's health check, so that a restarted kubelet continues to probe it. */
+/** The container label that stores the image's health check, so that a restarted kubelet can keep running the check. */
 const healthCheckLabel = "io.wherry.health-check";
 /** A container label that holds the image's exposed ports, for the pod's status. */
 const imagePortsLabel = "io.wherry.image-ports";
@@ -46,8 +49,8 @@ export interface ComposeInput {
 export function withComposeSettings(config: ContainerConfig, input: ComposeInput): ContainerConfig {
   const { pod, container, image } = input;
   const settings = containerSettings(pod, container);
-  // Clear these labels, because a container inherits its image's labels, and an image must not be able to add a probe
-  // to the pod.
+  // Clear these labels. A container inherits its image's labels, so an image could otherwise use them to add a probe to
+  // the pod.
   const labels = { ...config.labels, [healthCheckLabel]: "", [imagePortsLabel]: "" };
   if (settings === undefined) return { ...config, labels };
   if (needsHostAccess(settings) && !pod.spec.volumes?.some(({ hostPath }) => hostPath !== undefined))
@@ -72,6 +75,7 @@ export function withComposeSettings(config: ContainerConfig, input: ComposeInput
     // Never copy image files into a read-only hostPath, because an admission policy may allow the hostPath only for
     // reading.
     const isWritable = volume.hostPath === undefined || !mount.readOnly;
+    // `settings.fill` lists the mount paths at which an empty volume is populated with the image's files.
     const shouldCopyFromImage =
       (isPersistent || volume.emptyDir) &&
       isWritable &&
@@ -144,8 +148,8 @@ export function imagePortsMessage(pod: Observed<Pod>, containers: readonly Obser
 }
 
 /**
- * If the startup probe refers to the image's port, fills in the lowest port that the image exposes. If the image
- * exposes no port, the probe is dropped.
+ * Replaces the placeholder `imagePortName` in the startup probe with the lowest port that the image exposes. If the
+ * image exposes no port, the probe is dropped.
  */
 function withImagePort(spec: AnyContainer, labels: ObservedContainer["labels"]): AnyContainer {
   const { startupProbe, ...withoutProbe } = spec;

@@ -177,6 +177,7 @@ export interface ContainerConfigInput {
   readonly imageUser: string;
   /** REPOSITORY@DIGEST, if the image came from a registry. */
   readonly imageDigest?: string | undefined;
+  /** The `user` and `group_add` settings of a Docker Compose service. */
   readonly overrides?: UserInput["overrides"];
   /** The image's /etc/passwd and /etc/group, or undefined if they could not be read. */
   readonly accounts: ImageAccounts | undefined;
@@ -228,8 +229,8 @@ export function containerConfig(input: ContainerConfigInput): ContainerConfig {
 }
 
 /**
- * Rejects security settings that Docker would ignore. The check runs whenever a container is created, because ephemeral
- * containers can be added after the kubelet has admitted the pod.
+ * Rejects security settings that Docker would ignore. The check runs for each new container, not only at pod admission,
+ * because ephemeral containers can be added later.
  */
 function rejectUnenforceable({ container, hasAppArmor }: ContainerConfigInput): void {
   const { appArmorProfile, procMount, windowsOptions } = container.securityContext ?? {};
@@ -242,8 +243,9 @@ function rejectUnenforceable({ container, hasAppArmor }: ContainerConfigInput): 
 }
 
 /**
- * Enforces runAsNonRoot, and returns the verified user ID to pass to Docker. Without an explicit ID, Docker would use
- * the image's USER at creation time, and a pull may have moved the tag to another image by then.
+ * Enforces runAsNonRoot. If the user comes from the image, returns the verified user ID, which must be passed to Docker
+ * explicitly. Otherwise Docker would read USER again when it creates the container, and by then the tag may point to a
+ * different image.
  */
 function nonRootUser(pod: Observed<Pod>, container: AnyContainer, imageUser: string): { runAsUser?: number } {
   if (!(container.securityContext?.runAsNonRoot ?? pod.spec.securityContext?.runAsNonRoot)) return {};

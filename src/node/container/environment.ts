@@ -35,7 +35,7 @@ export interface EnvironmentSources {
   secret(name: string): Observed<Secret> | undefined;
   /** Returns the pod's service account token for a projected volume. */
   token(projection: TokenProjection): string;
-  /** The files of the pod's certificate projections, keyed by `sourceKey`. */
+  /** The files of the pod's certificate projections, with one entry for each projected volume source. */
   readonly certificates?: ReadonlyMap<string, CertificateFiles>;
   /** The Service `default/kubernetes`, plus the Services in the pod's namespace if `enableServiceLinks` is true. */
   readonly services: readonly Observed<Service>[];

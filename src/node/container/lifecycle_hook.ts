@@ -4,7 +4,8 @@ import { runHandler } from "../probes/handlers.ts";
 import type { AnyContainer } from "./environment.ts";
 
 /**
- * The timeout for a lifecycle hook. The pod spec has no field for it, but a hung hook must not block its pod forever.
+ * The timeout for a lifecycle hook, so that a hung hook cannot block its pod forever. It is a constant because the pod
+ * spec has no such setting.
  */
 export const hookTimeoutMs = 600_000;
 

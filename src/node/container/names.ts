@@ -28,7 +28,7 @@ export const labels = {
   imageReader: "io.wherry.image-reader",
 } as const;
 
-/** The sandbox's container name in names and labels. */
+/** The container name that a sandbox uses in its Docker name and labels. */
 export const sandboxName = "POD";
 
 export function containerNameOf(container: string, pod: PodIdentity, attempt: number): string {

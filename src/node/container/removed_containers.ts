@@ -1,7 +1,8 @@
 /**
- * Reconstructs containers that were removed outside Wherry (`docker rm -f`, `docker system prune`, a new data root)
- * from the pod's status, which still lists them. Without these records, a pod with `restartPolicy: Never` would run
- * twice, a completed container would start again, and restart counts would reset to 0. Does no I/O.
+ * Reconstructs records of containers that were removed outside Wherry, for example by `docker rm -f`, `docker system
+ * prune` or a new data root. The records are built from the pod's status, which still lists the containers. Without the
+ * records, a pod with `restartPolicy: Never` would run twice, a completed container would start again, and restart
+ * counts would reset to 0. Does no I/O.
  */
 
 import type { ContainerStatus } from "../../kinds/core/pod/status.ts";
@@ -19,7 +20,10 @@ const lostExitCode = 137;
 
 const dockerIdPrefix = "docker://";
 
-/** Adds an exited instance to `observed` for each container that ran according to the status but no longer exists. */
+/**
+ * Adds the removed containers to `observed` as exited instances. A container counts as removed if the status shows that
+ * it ran, but it no longer exists.
+ */
 export function withRemovedContainers(pod: Observed<Pod>, observed: PodObservation): PodObservation {
   const { initContainerStatuses = [], containerStatuses = [], ephemeralContainerStatuses = [] } = pod.status;
   const statuses = [...initContainerStatuses, ...containerStatuses, ...ephemeralContainerStatuses];
@@ -48,7 +52,7 @@ function removedInstance(
   const sandbox = runningSandbox(observed);
   return {
     id: id.slice(dockerIdPrefix.length),
-    // A container that started before this sandbox was created ran in an earlier sandbox.
+    // Leave the ID empty if the container is older than the current sandbox, because it then ran in an earlier sandbox.
     sandboxId: sandbox !== undefined && startedAtMs >= floorToSecondMs(sandbox.createdAtMs) ? sandbox.id : "",
     pod: { namespace: pod.metadata.namespace ?? "", name: pod.metadata.name, uid: pod.metadata.uid },
     name: status.name,

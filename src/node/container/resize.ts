@@ -8,8 +8,8 @@ import { resourcesOf } from "./config.ts";
 import { type ObservedContainer, RuntimeError } from "./runtime.ts";
 
 /**
- * The delay before a rejected resize is retried. A memory limit below the current usage may be rejected, and the usage
- * may have fallen by the next attempt.
+ * The delay before a rejected resize is retried. Docker may reject a memory limit that is below the current usage, so a
+ * retry can succeed once the usage has fallen.
  */
 const retryMs = 10_000;
 

@@ -58,8 +58,8 @@ export interface ContainerRuntime {
 
   imageStatus(image: string): Promise<ObservedImage | undefined>;
   /**
-   * Returns the repositories that an image was pulled from, for use if `imageStatus` did not report `sources`. This is
-   * expensive, because it reads the entire image (once per image ID).
+   * Returns the repositories that an image was pulled from. Call it only if `imageStatus` did not report `sources`,
+   * because the first call for an image reads the entire image.
    */
   imageSources(imageId: string): Promise<readonly string[] | undefined>;
   /** Reads the user and group files of a local image. */
@@ -100,15 +100,18 @@ export interface RuntimeVersion {
   readonly cgroupDriver: "cgroupfs" | "systemd";
   /** The directory of the containers' logs and metadata. Images may be elsewhere: see `imageDirectory`. */
   readonly dataDir?: string;
-  /** A message for the administrator, if Docker recently switched between its classic and containerd image stores. */
+  /**
+   * A warning for the administrator. Set only if Docker recently switched between its classic and containerd image
+   * stores.
+   */
   readonly storeSwitch?: string;
   /** The available OCI runtimes. The default runtime has the name "". */
   readonly handlers: readonly RuntimeHandler[];
 }
 
 /**
- * A container's writable layer: either its directory, which never changes, or its current size if the directory is
- * unknown.
+ * The directory of a container's writable layer. If the directory is unknown, the layer's current size is given
+ * instead. A layer's directory never changes.
  */
 export type WritableLayer = { readonly directory: string } | { readonly bytes: number };
 
@@ -118,14 +121,17 @@ export interface RuntimeHandler {
   readonly recursiveReadOnly: boolean;
 }
 
-/** The text of an image's /etc/passwd and /etc/group; "" for a file that it does not have. */
+/** The text of an image's /etc/passwd and /etc/group. A missing file is "". */
 export interface ImageAccounts {
   readonly passwd: string;
   readonly group: string;
 }
 
 export interface SandboxConfig {
-  /** True if the pod mounts persistent storage. Such mounts can hang, and a backup may pause the pod's containers. */
+  /**
+   * True if the pod mounts persistent storage. Such a pod does not share its containerd shim with other pods, because
+   * its mounts can hang and a backup may pause its containers.
+   */
   readonly hasStorage?: boolean;
   readonly pod: { readonly namespace: string; readonly name: string; readonly uid: string };
   readonly attempt: number;
@@ -203,11 +209,11 @@ export interface Mount {
   readonly recursiveReadOnly?: true;
   /** Like `recursiveReadOnly`, but only if the runtime supports it. This is the default of `docker run`. */
   readonly defaultReadOnly?: true;
-  /** If absent, later mounts propagate in neither direction (rprivate). */
+  /** The mount propagation mode. The default is rprivate, which propagates nothing. */
   readonly propagation?: "rslave" | "rshared";
   /**
-   * If set and `hostPath` is empty, the image's directory at `containerPath` is first copied into `hostPath`, including
-   * its owner and mode.
+   * Populates `hostPath` if it is an empty directory. The image's directory at `containerPath` is copied there before
+   * the mount, including its owner and mode.
    */
   readonly fillFromImage?: true;
   /** If set, a new tmpfs with these options is mounted instead of `hostPath`. */
@@ -289,7 +295,7 @@ export interface ObservedContainer {
 export interface RuntimeEvent {
   readonly type: "started" | "died" | "removed" | "other";
   readonly podUid: string;
-  /** The ID of the container or sandbox, if the event concerns one. */
+  /** The ID of the affected container or sandbox, if any. */
   readonly containerId?: string;
 }
 
@@ -346,7 +352,9 @@ export interface RuntimeExecOptions {
   readonly command: readonly string[];
   readonly stdin: boolean;
   readonly tty: boolean;
-  /** The timeout, which probes use. When it expires, the process is abandoned and `exitCode` rejects with Timeout. */
+  /**
+   * The timeout, used for exec probes. When it expires, the process is abandoned and `exitCode` rejects with Timeout.
+   */
   readonly timeoutMs?: number;
 }
 

@@ -127,7 +127,7 @@ export function containerRuntimeContract(name: string, create: () => Promise<Run
       expect(await subject.runtime.writableLayer(id)).toEqual({ directory: expect.stringMatching(/^\//) });
     });
 
-    /** Lists the containers after each runtime event until the container satisfies the predicate. */
+    /** Waits until the container `id` satisfies `matches`. Checks again after each runtime event. */
     async function waitForContainer(
       id: string,
       matches: (container: ObservedContainer) => boolean,

@@ -54,8 +54,8 @@ export class ContainerStarter {
 
   /**
    * Creates the container without starting it. On failure, returns a retry delay, or undefined if a retry cannot
-   * succeed until the pod changes. If the sandbox fails to start, throws the sandbox's error rather than the container
-   * error that follows from it.
+   * succeed until the pod changes. If the sandbox fails to start, throws the sandbox's error, because it is the root
+   * cause.
    */
   async prepare(
     pod: Observed<Pod>,
@@ -119,6 +119,7 @@ export class ContainerStarter {
       volumes,
     ]);
     if (!("image" in outcome)) return this.#setWaiting(name, outcome.waiting, outcome.retryMs);
+    // A deploy creates pods with this label only to pull images. Their containers must not start.
     if (pod.metadata.labels?.[imagePullLabel] !== undefined)
       return this.#setWaiting(name, { reason: imagePulledReason, message: "this pod only pulls images" }, undefined);
     // An image for another architecture only produces a warning, because the host may emulate that architecture through
@@ -146,7 +147,8 @@ export class ContainerStarter {
     // The container must start with current ConfigMaps and Secrets, even after a restart, an init container or a slow
     // pull. These objects are therefore reloaded below, unless they were just read.
     const areSourcesFresh = readAtMs >= startedMs && clock.monotonicMs() - readAtMs < sourcesMaxAgeMs;
-    // A hold is an annotation that blocks pods from starting on a volume while its data is being replaced or moved.
+    // Also check again for holds. A hold is an annotation that blocks pods from starting on a volume while its data is
+    // being replaced or moved.
     if (!areSourcesFresh) await this.#directory.checkHolds(pod);
     const sources = areSourcesFresh ? preparedSources : await this.#directory.reload(pod, podIp);
     const env = environmentOf(container, sources, await readFileKeys(context.files, container, volumeStorage));
@@ -163,8 +165,8 @@ export class ContainerStarter {
       seccompProfileRoot,
       seccompDefault: settings.seccompDefault,
       imageUser: composeSettings?.user ?? outcome.image.user,
-      // Omit the digest for Compose services. The digest would be reported as the container's `imageID`, and `wherry
-      // compose up` from earlier releases replaces any container whose `imageID` is not Docker's image ID.
+      // Omit the digest for Docker Compose services, so that the status reports Docker's image ID as `imageID`. In
+      // earlier releases, `wherry compose up` replaces any container that reports a different `imageID`.
       imageDigest: composeSettings ? undefined : await puller.digestOf(container.image ?? "", outcome.image),
       overrides: composeSettings,
       accounts,
@@ -172,6 +174,7 @@ export class ContainerStarter {
       hasAppArmor: hostInfo.hasAppArmor,
       pidNamespaceOf: this.#targetContainerId(start),
     });
+    // `fill` lists the mount paths at which an empty volume is populated with the image's files.
     const emptyVolumes = new Set<string>();
     for (const { name: volume, mountPath } of container.volumeMounts ?? []) {
       const storage = composeSettings?.fill?.includes(mountPath) ? volumeStorage.get(volume) : undefined;
@@ -216,7 +219,7 @@ export class ContainerStarter {
     }
   }
 
-  /** Returns the ID of the container that an ephemeral container targets, so that it can join that PID namespace. */
+  /** Returns the ID of an ephemeral container's target. The ephemeral container joins the target's PID namespace. */
   #targetContainerId({ ephemeral }: ContainerStart): string | undefined {
     if (!ephemeral?.target) return undefined;
     const [latest] = instancesOf(this.#podContext.observation(), ephemeral.target);

@@ -9,7 +9,7 @@ import { runHook } from "./lifecycle_hook.ts";
 
 /** The minimum time between SIGTERM and SIGKILL after a preStop hook, even if the hook used up the grace period. */
 const minGraceAfterHookMs = 2000;
-/** The minimum grace period of a sidecar, even if the containers stopped before it used up the pod's grace period. */
+/** A sidecar gets at least this long to stop, even if other containers have used up the pod's grace period. */
 const minGraceSeconds = 2;
 
 export async function stopContainer(

@@ -49,7 +49,7 @@ export class TerminationMessages {
     const options = { follow: false, timestamps: false, tailLines: 80, stdout: true, stderr: true };
     const decoder = new TextDecoder();
     let text = "";
-    // A corrupt log file can make Docker's response hang, which must not block the pod.
+    // Use a timeout so that the pod is not blocked: Docker's response can hang if the log file is corrupt.
     const timeout = abortAfter(clock, logTimeoutMs);
     try {
       for await (const { bytes } of await runtime.logs(containerId, options, timeout.signal))

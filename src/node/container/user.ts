@@ -20,8 +20,8 @@ export interface UserInput {
   /** The image's USER: "", "app", "1000" or "app:staff". */
   readonly imageUser: string;
   /**
-   * A Compose service's `user` and `group_add`. If the service specifies a user, the caller also passes that user as
-   * `imageUser`.
+   * The `user` and `group_add` settings, if the pod runs a Docker Compose service. If `user` is set, `imageUser` has
+   * the same value.
    */
   readonly overrides?:
     | { readonly user?: string | undefined; readonly groups?: readonly string[] | undefined }
@@ -53,8 +53,9 @@ function entriesOf(text: string) {
 /**
  * Resolves the container's user and groups. Throws ConfigError if a required name is not in the image.
  *
- * Docker ignores supplementalGroupsPolicy. It adds the user's groups from the image if, and only if, no group is
- * passed. So if a group is set or the policy is Strict, the IDs are resolved here and passed as numbers.
+ * Docker ignores supplementalGroupsPolicy. If Docker is given no primary group, it always adds the user's groups from
+ * the image. If it is given a primary group, it never adds them. To follow the policy, this function passes explicit
+ * numeric IDs whenever a primary group is set or the policy is Strict.
  */
 export function resolveUser({ pod, container, imageUser, accounts, overrides }: UserInput): ResolvedUser {
   const podSecurityContext = pod.spec.securityContext ?? {};

@@ -2,7 +2,7 @@
  * The kubelet's half of the attach/detach protocol for CSI volumes. The kubelet adds a volume to the Node's
  * `status.volumesInUse` before it touches the volume. The attach/detach controller removes a volume from
  * `status.volumesAttached` before it detaches the volume. Both fields are in the Node, so concurrent updates conflict
- * and one is retried. A volume is therefore never detached while it is being set up for a pod.
+ * and the losing update is retried. A volume is therefore never detached while it is being set up for a pod.
  */
 import type { Client } from "../../client/client.ts";
 import { type Clock, sleep } from "../../env/clock.ts";
@@ -44,8 +44,8 @@ export class Attachments {
 
   /**
    * Marks the volume as in use, waits until it is attached, and returns the driver's publish context. The volume stays
-   * attached until `release` is called. Throws VolumeError after two minutes, or if `signal` is aborted. `name` is the
-   * volume's name in the pod.
+   * attached until `release` is called. Throws VolumeError after two minutes, or if `signal` is aborted.
+   * `podVolumeName` is the volume's name in the pod.
    */
   async waitUntilAttached({ driver, handle }: AttachableVolume, name: string, signal: AbortSignal): Promise<StringMap> {
     const { client, clock, nodeName } = this.#options;

@@ -28,7 +28,7 @@ export interface CsiOptions {
 export interface Csi {
   readonly storage: StoragePlugin;
   /**
-   * Registers drivers until `signal` is aborted. Volumes stay mounted afterwards. The kubelet root directory must
+   * Registers drivers until `signal` is aborted. Aborting does not unmount any volume. The kubelet root directory must
    * exist. Never throws.
    */
   run(signal: AbortSignal): Promise<void>;

@@ -10,7 +10,7 @@ import { csiNode, nodeCapabilities, pluginRegistration, type StringMap, toEntrie
 
 /** The driver's mount operations on the host. Paths are as the driver's container sees them. */
 export interface DriverMounts {
-  /** `device` is true for a volume with `volumeMode: Block`. */
+  /** `isBlockDevice` is true for a volume with `volumeMode: Block`. */
   mount(source: string, target: string, device: boolean): Promise<void>;
   unmount(target: string): Promise<void>;
 }

@@ -14,7 +14,7 @@ export interface NodeInfo {
   readonly nodeId: string;
   /** 0 if the driver reports no limit. */
   readonly maxVolumes: number;
-  /** The node's topology according to the driver, which becomes Node labels. */
+  /** The node's topology, as reported by the driver. Each entry becomes a Node label. */
   readonly topology: StringMap;
 }
 

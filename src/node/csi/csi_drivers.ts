@@ -2,7 +2,7 @@
  * Registers this node's CSI drivers. A driver's sidecar (node-driver-registrar) creates a socket in the plugin registry
  * directory, and reports the driver's name through that socket. The kubelet requests the node's ID from the driver and
  * publishes the ID in the API. When the socket disappears, the driver is deregistered. Each sync compares the directory
- * with the registered drivers, so no state has to survive a restart.
+ * with the registered drivers, so no state has to survive a restart. This file calls the sidecar the "registrar".
  */
 import type { Client } from "../../client/client.ts";
 import { type Clock, sleep } from "../../env/clock.ts";
@@ -91,7 +91,8 @@ export class CsiDrivers {
         delayMs = await this.#sync();
         isFailing = false;
       } catch (error) {
-        // Warn only once, because a loss of quorum may last for hours. NotFound is expected before the Node exists.
+        // Log only the first failure as a warning, because the API may be unavailable for hours. Never warn about
+        // NotFound, which is expected until the Node exists.
         const level = isFailing || isNotFound(error) ? "debug" : "warn";
         this.#log[level]("cannot sync CSI driver registrations; retrying", { error: describeError(error) });
         delayMs = isFailing ? retryMs : firstRetryMs;
@@ -132,7 +133,8 @@ export class CsiDrivers {
       if (waitMs > 0) delayMs = Math.min(delayMs, waitMs);
       else void this.#register(registration);
     }
-    // Publish the drivers again if needed, because the CSINode is deleted together with its Node.
+    // Publish any registered driver that is missing from the CSINode. Drivers go missing if the Node is deleted,
+    // because the CSINode is deleted with it.
     const publishedNames = new Set((await this.#csiNode.ensure()).spec.drivers?.map(({ name }) => name));
     for (const { driver, info } of this.#registrations.values())
       if (driver !== undefined && info !== undefined && !publishedNames.has(driver.name))
@@ -144,7 +146,8 @@ export class CsiDrivers {
   #deregister(driver: CsiDriver, isSocketGone: boolean): void {
     driver.close();
     this.#log.info("CSI driver deregistered", { driver: driver.name });
-    // If the socket was replaced, the driver is about to register again and update its entry.
+    // If the socket was only replaced, keep the driver's CSINode entry. The driver is about to register again, which
+    // updates the entry.
     if (!isSocketGone) return;
     this.#enqueueWrite(() => this.#csiNode.remove(driver.name)).catch((error: unknown) => {
       this.#log.warn("cannot remove a deregistered CSI driver from CSINode", {
@@ -162,7 +165,7 @@ export class CsiDrivers {
     const registrar = plugins.connect(path);
     try {
       const driver = await this.#handshake(registration, registrar).catch(async (error: unknown) => {
-        // The registrar exits when it receives an error, and is then restarted.
+        // Report the failure to the registrar, which then exits and is restarted.
         const status = { pluginRegistered: false, error: describeError(error) };
         await callPlugin(registrar, pluginRegistration.notify, status, registrarTimeoutMs).catch(() => undefined);
         throw error;
@@ -173,7 +176,8 @@ export class CsiDrivers {
       registration.failures = 0;
     } catch (error) {
       registration.notBeforeMs = clock.monotonicMs() + backoffDelayMs(registration.failures, firstRetryMs, maxRetryMs);
-      // Warn only once, because a dead sidecar leaves its socket behind, so registration may keep failing.
+      // Log only the first failure as a warning. A dead registrar leaves its socket behind, so registration may fail
+      // indefinitely.
       const level = registration.failures++ === 0 ? "warn" : "debug";
       this.#log[level]("cannot register a plugin; retrying", {
         socket: path,
@@ -186,7 +190,10 @@ export class CsiDrivers {
     }
   }
 
-  /** Connects to the registrar's driver and publishes it in the API. Returns undefined for a device plugin. */
+  /**
+   * Queries the registrar for the driver's socket, connects to the driver, and publishes the driver in the API. A
+   * device plugin is passed to the device manager instead, and the result is then undefined.
+   */
   async #handshake(registration: Registration, registrar: GrpcChannel): Promise<CsiDriver | undefined> {
     const { plugins, kubeletRoot, devices } = this.#options;
     const { type, name, endpoint, supportedVersions } = await callPlugin(

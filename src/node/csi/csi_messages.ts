@@ -1,6 +1,6 @@
 /**
  * The gRPC messages for CSI drivers: the Node service of csi.proto (version 1), and the kubelet's
- * pluginregistration/v1. Enums are plain numbers, because a driver may be newer than this table.
+ * pluginregistration/v1. Enums are plain numbers, because a newer driver may send values that are not listed here.
  */
 import {
   bool,

@@ -41,7 +41,8 @@ export class CsiNodePublisher {
 
   /** Adds the driver to the Node and the CSINode. Throws if its topology conflicts with the node's existing labels. */
   async add(driver: string, info: NodeInfo): Promise<void> {
-    // Update the Node first, because clients that find the driver in CSINode expect its topology labels.
+    // Update the Node first. A client that finds the driver in the CSINode expects the topology labels to be on the
+    // Node already.
     await this.#changeNode((nodeIds, labels) => {
       for (const [key, value] of Object.entries(info.topology)) {
         const existing = labels[key];

@@ -144,7 +144,7 @@ test("a driver receives the access mode, pod info, secrets and tokens", async ()
   expect(JSON.parse(String(contextValue("serviceAccount.tokens")))).toEqual({
     harbour: { token: "token-of-sailor", expirationTimestamp: expect.any(String) },
   });
-  // The driver applies the fsGroup itself.
+  // The kubelet does not apply the fsGroup, because a driver with the volumeMountGroup capability does that itself.
   expect(node.files.fsGroups.size).toBe(0);
 });
 

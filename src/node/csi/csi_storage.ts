@@ -106,6 +106,7 @@ export class CsiStorage implements StoragePlugin {
     const mountContext = { request, volume, driverSpec, publishContext };
 
     const driver = this.#driverFor(volume);
+    // The staging path, or "" if the volume needs no staging.
     const staging = await runStep("MountVolume.MountDevice failed", volume, async () => {
       if (volume.isInline || !(await driver.supports("stageUnstageVolume"))) return "";
       const path = stagingPath(kubeletRoot, volume);
@@ -124,8 +125,8 @@ export class CsiStorage implements StoragePlugin {
   }
 
   /**
-   * Finishes a pending volume expansion. Also republishes the volume if the driver sets `requiresRepublish`, which a
-   * driver may do to receive new tokens.
+   * Finishes a pending volume expansion. Also republishes the volume if the driver sets `requiresRepublish`, for
+   * example to receive fresh service account tokens.
    */
   refresh(request: VolumeRequest): Promise<void> {
     const volume = csiVolumeOf(request);
@@ -240,7 +241,10 @@ export class CsiStorage implements StoragePlugin {
     });
   }
 
-  /** Applies the pod's fsGroup to the volume's files, unless the driver does so or its policy forbids it. */
+  /**
+   * Applies the pod's fsGroup to the volume's files. Does nothing if the driver applies the fsGroup itself, or if
+   * `fsGroupPolicy` excludes the volume.
+   */
   async #applyFsGroup(driver: CsiDriver, { request, volume, driverSpec }: MountContext, target: string): Promise<void> {
     const group = fsGroupOf(request.pod);
     if (
@@ -264,8 +268,8 @@ export class CsiStorage implements StoragePlugin {
       [target, isLastUser ? staging : undefined].map((path) => path && files.isMounted(path)),
     );
     const driver = this.#options.drivers.find(driverName);
-    // An unregistered driver blocks the pod's deletion only if a path is still mounted. After a reboot, nothing is
-    // mounted.
+    // If the driver is not registered, fail only if a path is still mounted. If nothing is mounted, as after a reboot,
+    // the pod can be deleted without the driver.
     if (driver === undefined && mounted.includes(true))
       throw new Error(
         `UnmountVolume.TearDown failed for volume "${data.specVolID}": driver name ${driverName} not found in the list of registered CSI drivers`,
@@ -288,6 +292,7 @@ export class CsiStorage implements StoragePlugin {
 
   /** Removes the parent directory of `path`, unless other pods still have entries in it. */
   async #removeParentIfEmpty(path: string): Promise<void> {
+    // `unmount` also removes an empty directory, even if nothing is mounted there.
     await this.#options.files.unmount(path.slice(0, path.lastIndexOf("/"))).catch(() => undefined);
   }
 

@@ -1,6 +1,6 @@
 /**
- * Describes a volume to its CSI driver, and computes its paths on this node. The paths match the Kubernetes kubelet's,
- * because some drivers read them. Pure.
+ * Builds the description of a volume that is sent to its CSI driver, and computes the volume's paths on this node. The
+ * paths match the Kubernetes kubelet's, because some drivers rely on them. Does no I/O.
  */
 import type { PersistentVolumeSpec } from "../../kinds/core/persistent_volume_spec.ts";
 import type { SecretReference } from "../../kinds/core/reference.ts";
@@ -18,13 +18,14 @@ export interface SecretName {
 export interface CsiVolume {
   readonly driver: string;
   readonly handle: string;
-  /** The PersistentVolume's name, or the name in the pod for an inline volume. */
+  /** The PersistentVolume's name. For an inline volume, the volume's name in the pod spec. */
   readonly name: string;
   readonly isInline: boolean;
   readonly isBlock: boolean;
   readonly attributes: StringMap;
   readonly fsType: string;
   readonly mountOptions: readonly string[];
+  /** The access mode that is sent to the driver: the first of `accessModes` (default: ReadWriteOnce). */
   readonly accessMode: string;
   readonly accessModes: readonly string[];
   readonly stageSecret: SecretName | undefined;
@@ -80,7 +81,7 @@ export function csiVolumeOf({ pod, volume, name, persistent }: VolumeRequest): C
 }
 
 /**
- * Maps a Kubernetes access mode to a CSI access mode. `supportsWriterModes` is true if the driver has the
+ * Maps a Kubernetes access mode to a CSI access mode. `supportsSingleNodeMultiWriter` is true if the driver has the
  * SINGLE_NODE_MULTI_WRITER capability.
  */
 export function driverAccessMode(mode: string, supportsWriterModes: boolean): keyof typeof csiAccessModes {

@@ -15,7 +15,7 @@ const volumeDataSchema = z.looseObject({
   attachmentID: z.string().optional(),
   nodeName: z.string(),
   // The remaining fields are Wherry extensions to Kubernetes' format.
-  /** True if the volume is listed in the Node's `volumesInUse`. */
+  /** True if the volume must be attached to the node. Such a volume is listed in the Node's `volumesInUse`. */
   isAttachable: z.boolean(),
   stagingPath: z.string().optional(),
   targetPath: z.string().optional(),
@@ -39,14 +39,17 @@ export class VolumeDataFiles {
     await this.#files.writeFile(`${csiDirectoryOf(podDirectory)}/${data.specVolID}/vol_data.json`, content, 0o600);
   }
 
-  /** Lists one pod's volumes. Throws if a data file cannot be read, because its volume could then not be released. */
+  /**
+   * Lists one pod's volumes. Throws if a data file cannot be read, because a volume cannot be released without its data
+   * file.
+   */
   async list(podDirectory: string): Promise<VolumeData[]> {
     const volumes: VolumeData[] = [];
     for (const name of await this.#files.list(csiDirectoryOf(podDirectory))) {
       const path = `${csiDirectoryOf(podDirectory)}/${name}/vol_data.json`;
       const content = await this.#files.readFile(path, maxBytes);
-      // Nothing is mounted if the file is missing or empty: it was not written yet, was already removed, or was lost in
-      // a power failure.
+      // Skip a missing or empty file, because its volume is not mounted. Either setup has not begun, teardown has
+      // finished, or a power failure lost both the file and the mount.
       if (content === undefined || content.length === 0) continue;
       try {
         volumes.push(volumeDataSchema.parse(JSON.parse(decoder.decode(content))));
@@ -72,6 +75,7 @@ export class VolumeDataFiles {
   async remove(podDirectory: string, { specVolID }: VolumeData): Promise<void> {
     const directory = `${csiDirectoryOf(podDirectory)}/${specVolID}`;
     await this.#files.removeTree(`${directory}/vol_data.json`);
+    // `unmount` also removes an empty directory, even if nothing is mounted there.
     await this.#files.unmount(directory);
   }
 }

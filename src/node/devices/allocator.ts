@@ -1,4 +1,4 @@
-/** Assigns devices to containers. Messages about failed allocations match Kubernetes'. */
+/** Assigns devices to containers. Allocation errors have the same messages as in Kubernetes. */
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { KeyedMutex } from "../csi/keyed_mutex.ts";
@@ -122,6 +122,7 @@ export class Allocator {
     const current = candidatesWith(assignments);
     const needed = count - current.reusable.length;
     if (current.free.length >= needed) return current;
+    // Make the pod wait if enough devices will be free once the inactive pods have released their devices.
     if (candidatesWith(assignments.filter(({ podUid }) => isPodActive(podUid))).free.length >= needed)
       throw new DevicesPending(`a terminating pod still holds ${resource}`);
     throw new Error(

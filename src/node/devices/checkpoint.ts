@@ -75,8 +75,8 @@ export class Checkpoint {
   }
 
   /**
-   * Applies a removal in memory, then writes it to disk. A failed write is only logged, because a stale entry is
-   * removed again at the next start.
+   * Applies a change in memory, then writes it to disk. Use this only to remove entries. A failed write is only logged,
+   * because the kubelet removes stale entries again at its next start.
    */
   applyThenWrite(change: (state: DeviceState) => DeviceState): Promise<void> {
     return this.#enqueue(async () => {

@@ -1,4 +1,4 @@
-/** Chooses devices for a container, and adds them to its runtime configuration. Pure. */
+/** Chooses devices for a container, and adds them to its runtime configuration. Does no I/O. */
 import type { PodSpec } from "../../kinds/core/pod/spec.ts";
 import { integerValue, parseQuantity } from "../../kinds/machinery/quantity.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
@@ -15,8 +15,8 @@ export function requestedDevices(container: AnyContainer, resources: readonly st
 }
 
 /**
- * Whether two containers never run at the same time, because one of them is an init container that exits before the
- * other starts.
+ * True if containers `a` and `b` never run at the same time. That is the case if the earlier container is an init
+ * container and not a sidecar.
  */
 function neverOverlap({ initContainers = [] }: DeepReadonly<PodSpec>, a: string, b: string): boolean {
   const first = initContainers.find(({ name }) => name === a || name === b);

@@ -29,7 +29,7 @@ class NodeWithPlugin extends NodeInTest {
     return this.clock.complete(registered, 60_000);
   }
 
-  /** Waits until the Node reports this capacity and allocatable count, such as "2/1". */
+  /** Waits until the Node reports these widget counts. "2/1" means a capacity of 2, with 1 allocatable. */
   waitForCounts(counts: string, timeoutMs?: number): Promise<void> {
     const currentCounts = () =>
       `${this.node()?.status.capacity?.[widget]}/${this.node()?.status.allocatable?.[widget]}`;
@@ -48,7 +48,7 @@ class NodeWithPlugin extends NodeInTest {
     return config?.env.find(({ name }) => name === "WIDGETS")?.value;
   }
 
-  /** Kills the container, and waits for the next instance. */
+  /** Kills the container, and waits until it is running again. */
   async restart(name: string, afterKill = async () => {}): Promise<void> {
     this.docker.kill(this.containerOf(name), 1);
     await afterKill();

@@ -88,12 +88,15 @@ export class NodeDevices {
     await this.#plugins.register(resource, socket, versions);
   }
 
-  /** The names of the resources that plugins provide, including those of plugins that are not running. */
+  /** The resource names of all known plugins, including plugins that are not running. */
   get resources(): readonly string[] {
     return this.#checkpoint.state.resources;
   }
 
-  /** The device counts for the Node's status. `capacity` is the Node's current capacity. */
+  /**
+   * Returns the device counts for the Node's status, and removes obsolete resources from the checkpoint. `capacity` is
+   * the Node's current `status.capacity`.
+   */
   async counts(capacity: Readonly<Record<string, string>>): Promise<DeviceCounts> {
     await this.loaded;
     const isObsoleteResource = (name: string) =>

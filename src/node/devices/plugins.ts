@@ -1,4 +1,4 @@
-/** Registers device plugins, and watches the devices that they list. See DESIGN.md for the states of a resource. */
+/** Registers device plugins, and watches their device lists. DESIGN.md describes the lifecycle. */
 import { type Clock, sleep } from "../../env/clock.ts";
 import { describeError } from "../../env/log.ts";
 import { isExtendedResource } from "../../kinds/core/pod/resource_validation.ts";
@@ -17,9 +17,14 @@ export interface Device {
 export interface DevicePlugin {
   readonly channel: GrpcChannel;
   readonly preStartRequired: boolean;
+  /** True if the plugin implements GetPreferredAllocation. */
   readonly hasPreferences: boolean;
   /** The last device list that the plugin sent. */
   devices: readonly Device[];
+  /**
+   * A plugin is "registered" at first, "connected" once it has sent a device list, and "disconnected" when its
+   * ListAndWatch stream ends.
+   */
   state: "registered" | "connected" | "disconnected";
   readonly abortController: AbortController;
 }
@@ -83,8 +88,8 @@ export class DevicePlugins {
     const channel = plugins.connect(socket);
     try {
       const options = await this.#optionsOf(channel);
-      // Record the resource before the Node advertises it. Otherwise a restarted kubelet could treat it as an extended
-      // resource that needs no plugin.
+      // Write the resource to the checkpoint before the Node advertises it. Otherwise, after a restart, the kubelet
+      // might not know that the resource belongs to a device plugin.
       if (!checkpoint.state.resources.includes(resource))
         await checkpoint.writeThenApply((state) => ({
           ...state,
@@ -124,7 +129,10 @@ export class DevicePlugins {
     }
   }
 
-  /** Watches the plugin's devices, and reconnects until `disconnectedGraceMs` has passed. Never throws. */
+  /**
+   * Watches the plugin's devices, and reconnects if the stream ends. Removes the plugin once it has been disconnected
+   * for `disconnectedGraceMs`. Never throws.
+   */
   async #watchWithRetries(resource: string, plugin: DevicePlugin): Promise<void> {
     const { clock, onCapacityChanged, recordEvent } = this.#options;
     const { signal } = plugin.abortController;

@@ -9,7 +9,8 @@ interface DockerFailure {
 function asFailure(error: unknown): DockerFailure {
   if (!(error instanceof Error)) return { message: String(error) };
   const statusCode = "statusCode" in error && typeof error.statusCode === "number" ? error.statusCode : undefined;
-  // Strip dockerode's prefix from Docker's message: "(HTTP code 404) no such container - No such container: x ".
+  // Strip dockerode's prefix. For example, "(HTTP code 404) no such container - No such container: x" becomes "No such
+  // container: x".
   const message = error.message.replace(/^\(HTTP code \d+\) [^-]*- /, "").trim();
   return statusCode === undefined ? { message } : { message, statusCode };
 }
@@ -19,7 +20,10 @@ export function statusOf(error: unknown): number | undefined {
   return asFailure(error).statusCode;
 }
 
-/** Converts a failed request to a RuntimeError. `action` is what was attempted: "create the container web". */
+/**
+ * Converts a failed request to a RuntimeError. `action` describes the request, for example "create the container web".
+ * `phase` is "start" if the request was to start a container.
+ */
 export function dockerError(action: string, error: unknown, phase: "start" | "other" = "other"): RuntimeError {
   if (error instanceof RuntimeError) return error;
   const { message, statusCode } = asFailure(error);
@@ -39,7 +43,7 @@ export function dockerError(action: string, error: unknown, phase: "start" | "ot
 
 export const isRateLimited = (text: string) => /toomanyrequests|too many requests|rate limit/i.test(text);
 
-/** Classifies a failed pull by its text: the image does not exist, or the registry is unreachable. */
+/** Converts the error text of a failed pull to a RuntimeError. An unrecognised text is treated as a missing image. */
 export function pullError(image: string, text: string, cause?: unknown): RuntimeError {
   const isUnreachable =
     /dial tcp|no such host|i\/o timeout|connection refused|connection reset|network is unreachable|no route to host/i.test(

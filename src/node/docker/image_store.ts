@@ -25,7 +25,7 @@ export function storeSwitchMessage({ from, to }: StoreSwitch): string {
   );
 }
 
-/** The upper directory of the overlay that is mounted at `/`, from the text of /proc/PID/mountinfo. */
+/** Parses /proc/PID/mountinfo, and returns the `upperdir` (writable layer) of the overlay file system at `/`. */
 export function upperDirectoryOf(mountinfo: string): string | undefined {
   const root = mountinfo
     .split("\n")

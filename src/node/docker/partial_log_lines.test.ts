@@ -3,6 +3,7 @@ import type { LogChunk } from "../container/runtime.ts";
 import { withOneTimestampPerLine } from "./partial_log_lines.ts";
 
 const timestamp = (second: number) => `2026-01-01T00:00:0${second}.000000000Z `;
+/** Docker splits a long log line into pieces of 16 KiB, and gives each piece its own timestamp. */
 const partialLine = "x".repeat(16_384);
 
 async function read(text: string, chunkLength: number): Promise<string> {

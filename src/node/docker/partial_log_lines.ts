@@ -1,6 +1,6 @@
 import type { LogChunk } from "../container/runtime.ts";
 
-/** Docker splits longer lines into pieces of this size. Only the last piece ends with a newline. */
+/** Docker splits a long log line into pieces of this size. Only the last piece ends with a newline. */
 const pieceBytes = 16_384;
 /** The length of a timestamp and its trailing space: "2026-12-23T03:31:15.895998857Z ". */
 const timestampBytes = 31;
@@ -9,7 +9,7 @@ const newline = 10;
 interface PieceState {
   /** The number of timestamp bytes that have not been read yet. */
   timestampBytesLeft: number;
-  /** True if this piece continues a line, so its timestamp is dropped. */
+  /** True if this piece continues a line. The timestamp of such a piece is dropped. */
   isContinuation: boolean;
   /** The number of bytes of the piece that have been read. */
   length: number;

@@ -1,6 +1,6 @@
 /**
- * Builds the bodies of `POST /containers/create` and `update` from the kubelet's configuration. Pure, and the same for
- * Docker 20.10 to 29.
+ * Builds the bodies of Docker's container create and update requests from the kubelet's configuration. Works for Docker
+ * 20.10 to 29, and does no I/O.
  */
 
 import { labels, type PodIdentity, sandboxName } from "../container/names.ts";
@@ -33,13 +33,13 @@ export interface HostRestrictions {
   /** The capabilities that even root lacks on this host, such as "SYS_RESOURCE". */
   readonly missingCapabilities: readonly string[];
   /**
-   * True for Docker 23 and later, which leave the missing capabilities out of "ALL" and reject a request that names
-   * them.
+   * True for Docker 23 and later. These versions leave the missing capabilities out of "ALL", and reject any request
+   * that names a missing capability.
    */
   readonly detectsMissingCapabilities?: boolean;
   /** The host devices to pass to a privileged container if a capability is missing. */
   readonly devices?: readonly string[];
-  /** True if the kernel supports IPv6, so its sysctls exist. */
+  /** True if the kernel supports IPv6. Otherwise, the IPv6 sysctls do not exist. */
   readonly hasIpv6: boolean;
 }
 
@@ -94,7 +94,7 @@ export function sandboxBody(
   };
 }
 
-/** The sandbox settings that determine the namespaces and cgroup of a pod's containers. */
+/** The settings that a pod's containers inherit from their sandbox: namespaces, cgroup and containerd shim. */
 export interface SandboxNamespaces {
   readonly hostPid: boolean;
   readonly hostIpc: boolean;
@@ -111,9 +111,11 @@ function deviceBody({ hostPath, containerPath, permissions }: NonNullable<Contai
 
 function mountBody({ hostPath, containerPath, readOnly, recursiveReadOnly, defaultReadOnly, propagation }: Mount) {
   const options = {
-    // If propagation is unset, Docker uses rprivate, except for a directory that contains its data root.
+    // If propagation is unset, Docker chooses the mode. It uses rprivate, unless the directory contains Docker's data
+    // root.
     ...(propagation === undefined ? {} : { Propagation: propagation }),
-    // Docker 25 and later make read-only mounts recursive where they can; Kubernetes does so only on request.
+    // Set the recursion explicitly, because Docker 25 and later make read-only mounts recursive by default and
+    // Kubernetes does not. A mount with `defaultReadOnly` keeps Docker's default.
     ...(readOnly && !defaultReadOnly
       ? { [recursiveReadOnly ? "ReadOnlyForceRecursive" : "ReadOnlyNonRecursive"]: true }
       : {}),
@@ -215,7 +217,7 @@ export function containerBody(
     OpenStdin: config.stdin,
     StdinOnce: config.stdinOnce,
     Tty: config.tty,
-    // The kubelet runs the probes itself.
+    // Disable Docker's health check, because the kubelet runs the probes itself.
     Healthcheck: { Test: ["NONE"] },
     Labels: {
       ...config.labels,

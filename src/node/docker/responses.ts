@@ -70,8 +70,8 @@ export const InspectedContainer = z.object({
 export type InspectedContainer = z.infer<typeof InspectedContainer>;
 
 /**
- * Builds an inspection result from the list entry of a container in the created state. Only the error message of a
- * failed start is missing.
+ * Builds an inspection result from a container's list entry. The container must be in the "created" state. Unlike a
+ * real inspection, the result does not include the error of a failed start.
  */
 export function inspectionFromSummary({
   Id,
@@ -181,8 +181,8 @@ export function observedContainer(inspected: InspectedContainer): ObservedContai
   const failedToStart = state.Status === "created" && state.Error !== "";
   const hasExited = failedToStart || stateOf(state.Status) === "exited";
   const startedAtMs = timeMs(state.StartedAt);
-  // A short-lived container can appear to finish before it started, because containerd records the exit time and Docker
-  // records the start time later.
+  // Never report a finish time before the start time. Docker can do so for a short-lived container, because containerd
+  // may record the exit before Docker has recorded the start.
   const endMs = timeMs(state.FinishedAt) ?? startedAtMs ?? createdAtMs;
   const finishedAtMs = hasExited ? Math.max(endMs, startedAtMs ?? endMs) : undefined;
   return {

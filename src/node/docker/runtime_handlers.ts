@@ -1,12 +1,12 @@
-/** The OCI runtimes that Docker is configured with, as Kubernetes runtime handlers. Pure. */
+/** Converts Docker's configured OCI runtimes to Kubernetes runtime handlers. Does no I/O. */
 import { z } from "zod";
 import type { RuntimeHandler } from "../container/runtime.ts";
 import type { Info } from "./responses.ts";
 
 const Features = z.object({ mountOptions: z.array(z.string()).default([]) });
 /**
- * The key of a runtime's OCI features document in `GET /info`. Docker 25 and later report it if the runtime provides
- * one.
+ * The key of a runtime's OCI features document in `GET /info`. Docker 25 and later include this document if the runtime
+ * provides it.
  */
 const featuresKey = "org.opencontainers.runtime-spec.features";
 
@@ -21,7 +21,7 @@ function mountOptionsOf(features: string | undefined): readonly string[] {
 /** Lists the runtime handlers. The default runtime comes first, with the name "". */
 export function runtimeHandlers(info: z.infer<typeof Info>): RuntimeHandler[] {
   const [major = 0, minor = 0] = info.KernelVersion.split(".").map((part) => Number.parseInt(part, 10));
-  // mount_setattr(2) is in Linux 5.12 and later.
+  // Recursive read-only mounts (the "rro" option) need mount_setattr(2), which was added in Linux 5.12.
   const hasMountSetattr = major > 5 || (major === 5 && minor >= 12);
   const runtimes = info.Runtimes ?? {};
   const handler = (name: string, runtime: string) => ({

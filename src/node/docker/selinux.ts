@@ -4,8 +4,11 @@
 const unconfinedTypes = new Set(["type:spc_t", "type:unconfined_t"]);
 
 /**
- * Whether a label (such as "level:s0:c1,c2") requests confinement, which Docker without SELinux would silently ignore.
- * Node agents and storage drivers often set a label only to disable confinement, and that works on every host.
+ * True if an SELinux label (such as "level:s0:c1,c2") requests confinement. Docker without SELinux would silently
+ * ignore such a request.
+ *
+ * Returns false for a label that only disables confinement. Node agents and storage drivers often set such a label, and
+ * it needs no SELinux support.
  */
 export function requestsConfinement(label: readonly string[]): boolean {
   if (label.some((part) => unconfinedTypes.has(part))) return false;

@@ -1,7 +1,7 @@
 /**
- * Decides which containers share a containerd shim, because one shim per container would use more memory than Wherry
- * itself. The group is set with an annotation, which Docker 24 and later pass to containerd and older versions ignore.
- * Does no I/O. See ../DESIGN.md.
+ * Assigns containers to shim groups. The containers of a group share one containerd shim, because a shim per container
+ * would use more memory than Wherry itself. The group is set with an annotation. Docker 24 and later pass the
+ * annotation to containerd, and older versions ignore it. Does no I/O. See ../DESIGN.md.
  */
 import { isRecord } from "../../lib/record.ts";
 import type { SandboxConfig } from "../container/runtime.ts";
@@ -12,7 +12,7 @@ import type { SandboxConfig } from "../container/runtime.ts";
  */
 export const sharedShimCount = 8;
 
-/** FNV-1a, with the high bits folded in because only the low ones are used. */
+/** FNV-1a. The high bits are XORed into the low bits, because choosing a shim uses only the low bits. */
 function hashOf(text: string): number {
   let hash = 0x811c9dc5;
   for (const char of text) hash = Math.imul(hash ^ char.charCodeAt(0), 0x01000193);
@@ -21,8 +21,9 @@ function hashOf(text: string): number {
 
 /**
  * Returns the name of the shared shim for a pod, or undefined if the pod needs a dedicated shim. A shim holds a lock
- * while it creates a container, so one stuck pod blocks all pods of that shim. A pod can get stuck if it has storage
- * (mounts can hang) or its own cgroup (which can be frozen).
+ * while it creates a container, so one stuck pod blocks all pods of that shim. Pods that can get stuck therefore get a
+ * dedicated shim. These are pods with storage, because a mount can hang, and pods with `limits`, because they have
+ * their own cgroup, which can be frozen.
  */
 export function sharedShimOf({ pod, hasStorage, limits }: Pick<SandboxConfig, "pod" | "hasStorage" | "limits">) {
   return hasStorage || limits !== undefined ? undefined : `shared${hashOf(pod.uid) % sharedShimCount}`;

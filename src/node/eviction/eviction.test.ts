@@ -157,6 +157,7 @@ test("the image file system is monitored for disk pressure, with a warning if it
 
 test("evicts a pod if stopping an image build hangs", async () => {
   await startNode(["web", "10Mi"]);
+  // Before it evicts a pod, the kubelet calls `reclaimBuilds` to stop any image build that is running on the node.
   node.reclaimBuilds = () => new Promise(() => {});
   setFreeMemory(50);
   await node.clock.advance(30_000);

@@ -47,7 +47,10 @@ export interface EvictionOptions {
   readonly meters: KubeletMeters;
   readonly nodeName: string;
   readonly dataDir: string;
-  /** Purges deleted volumes from the trash until the threshold is no longer met. Never throws. */
+  /**
+   * Permanently removes volumes from the trash, where Wherry keeps deleted volumes. Stops once the free space is above
+   * the threshold. Never throws.
+   */
   readonly emptyTrash?: ((threshold: Threshold) => Promise<void>) | undefined;
   /** Stops the running image build, or else deletes the build caches. Returns false if there was nothing to free. */
   readonly reclaimBuilds?: ((resource: "memory" | "disk") => Promise<boolean>) | undefined;
@@ -110,8 +113,9 @@ export class Eviction {
   }
 
   /**
-   * Measures the node. If a threshold is met, first frees what image builds use, and measures again. A build therefore
-   * causes a pressure condition or an eviction only if freeing its resources times out.
+   * Measures the node's available resources. If a memory or disk threshold is met, this method frees the resources of
+   * image builds and measures again. A build therefore causes no pressure condition or eviction, unless freeing its
+   * resources times out.
    */
   async #observeAfterReclaimingBuilds(): Promise<Observations> {
     const { settings, clock, reclaimBuilds, log } = this.#options;
@@ -196,8 +200,8 @@ export class Eviction {
   }
 
   /**
-   * Reports a warning event. An identical warning is repeated only after `repeatWarningMs`, which keeps the event from
-   * expiring.
+   * Reports a warning event, at most once per `warningRepeatIntervalMs` for the same message. The warning is repeated
+   * so that the event does not expire while the problem lasts.
    */
   #warn(subject: EventSubject, reason: string, message: string): void {
     const { clock, events, log } = this.#options;
@@ -241,8 +245,8 @@ export class Eviction {
       const stillStarved = evaluate(await this.#observe()).starved;
       if (stillStarved === undefined) return [];
       await this.#options.emptyTrash?.(stillStarved.threshold);
-      // If a different threshold is now the most urgent, do not evict yet. The next pass first tries to reclaim that
-      // resource.
+      // If a different threshold is now the most urgent, do not evict yet. The next pass first tries to reclaim the
+      // resource of that threshold.
       if (evaluate(await this.#observe()).starved?.threshold !== stillStarved.threshold) return [];
     }
     const candidates = rankForEviction(await this.#candidates(), resource);

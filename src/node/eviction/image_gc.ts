@@ -54,11 +54,12 @@ export function bytesToFree({ highPercent, lowPercent }: ImageSettings, disk: Fi
 
 export interface ImageGcOptions {
   readonly runtime: ContainerRuntime;
+  /** The node's record of the images that Wherry pulled. */
   readonly origins: ImageOrigins;
   readonly settings: ImageSettings;
   /**
-   * The IDs, digests and names of the images that rollbacks need. Resolves to undefined if the list cannot be read, and
-   * no image is removed then.
+   * Lists the IDs, digests and names of the images that must be kept for rollbacks. If the list cannot be read, this
+   * resolves to undefined and no image is removed.
    */
   keptImages(): Promise<readonly string[] | undefined>;
   readonly clock: Clock;
@@ -102,8 +103,8 @@ export class ImageGc {
     const kept = new Set(references.flatMap((reference) => [reference, normalizedName(reference)]));
     const keptIds = new Set<string>();
     for (const image of await runtime.listImages()) {
-      // Docker knows no digest for an image that was copied from another node. Only Wherry's record of pulls has that
-      // digest.
+      // Also match the digests in Wherry's record of pulls, because Docker has no digest for an image that was copied
+      // from another node.
       const recordedDigests = await Promise.all(
         image.tags.map(async (tag) => (await origins.policy(image, tag)).digest ?? tag),
       );
@@ -122,7 +123,7 @@ export class ImageGc {
     const presentIds = new Set(images.map(({ id }) => id));
     for (const id of [...this.#timesById.keys()].filter((id) => !presentIds.has(id))) {
       this.#timesById.delete(id);
-      // Ignore a failed write, because this also runs while the disk is full.
+      // Updating the record writes to disk. Ignore a failure, because collection must also work while the disk is full.
       await origins.forget(id).catch(() => {});
     }
     const found: KnownImage[] = [];
@@ -163,7 +164,8 @@ export class ImageGc {
     if (image === undefined || !(await origins.policy(image)).isRemovable) return false;
     for (const reference of image.tags.length > 0 ? image.tags : [id]) {
       if (await runtime.removeImage(reference)) continue;
-      // Docker rejected the removal, so a container outside the cluster uses the image. Exempt it from collection.
+      // Docker rejected the removal, which means that a container outside the cluster uses the image. Exempt the image
+      // from future collections.
       await origins.exemptFromGc(id);
       return false;
     }

@@ -62,7 +62,8 @@ test("collects only images that Wherry pulled and no user has tagged, even after
     "shop-known-good:1",
     "shop:1",
   ]);
-  // A user reloads a collected image by hand. It must not be collected again, because its registry may have lost it.
+  // A user manually loads an image that was garbage-collected. This copy must be kept, because the registry may no
+  // longer have the image.
   docker.addImage("tool:1");
   expect(await clock.complete(gc.removeUnused(), 10_000)).toBe(0);
 });

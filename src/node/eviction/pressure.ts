@@ -21,7 +21,7 @@ export const conditionOf = (signal: Signal) => signalEffects[signal][0];
 export const resourceOf = (signal: Signal) => signalEffects[signal][1];
 
 export interface PressureState {
-  /** The monotonic time since which each threshold has been met. */
+  /** For each threshold that is currently met, the monotonic time at which it was first met. */
   readonly metSinceMs: ReadonlyMap<Threshold, number>;
   /**
    * The thresholds whose grace period has expired. Each stays met until the available amount reaches the threshold plus
@@ -81,6 +81,9 @@ export function assess(
   };
 }
 
+/**
+ * A lower rank is more urgent. Memory ranks before other resources, and then hard thresholds before soft thresholds.
+ */
 function rankOf({ signal, graceMs }: Threshold): number {
   return (signal === "memory.available" ? 0 : 2) + (graceMs === 0 ? 0 : 1);
 }

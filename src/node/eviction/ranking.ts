@@ -30,6 +30,7 @@ export function isCritical({ metadata, spec }: Observed<Pod>): boolean {
 const sum = (stats: ReadonlyMap<string, number>) => [...stats.values()].reduce((total, one) => total + one, 0);
 
 function usageAboveRequest(candidate: Candidate, resource: StarvedResource): number {
+  // Pods cannot request PIDs, so every process counts as excess.
   if (resource === "pids") return candidate.processes;
   const [used, name] =
     resource === "memory"
@@ -40,8 +41,8 @@ function usageAboveRequest(candidate: Candidate, resource: StarvedResource): num
 }
 
 /**
- * Orders the pods for eviction: first those that exceed their request, then by ascending priority, then by the size of
- * the excess.
+ * Orders the pods for eviction, and omits critical pods. Pods that exceed their request come first. Ties are broken by
+ * lowest priority, and then by largest excess.
  */
 export function rankForEviction(candidates: readonly Candidate[], resource: StarvedResource): Candidate[] {
   const priorityOf = ({ pod }: Candidate) => pod.spec.priority ?? 0;

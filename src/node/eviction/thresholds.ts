@@ -22,7 +22,7 @@ export interface Threshold {
   readonly minAvailable: Amount;
   /** How long the threshold may be met before pods are evicted; 0 for a hard threshold. */
   readonly graceMs: number;
-  /** The minimum reclaim: how much must be free above the threshold before eviction stops. */
+  /** How much must be free in addition to `minAvailable` before eviction stops. */
   readonly reclaim?: Amount;
 }
 

@@ -48,7 +48,10 @@ const Volume = z.object({ Mountpoint: z.string() });
 const VolumeList = z.object({ Volumes: z.array(z.object({ Name: z.string() })).nullish() });
 const removalTimeoutMs = 180_000;
 
-/** The sorted names of the volumes that were created for a cluster, or that its containers mount. */
+/**
+ * Returns the sorted names of a cluster's volumes: the volumes with the cluster's label, and the volumes that its
+ * containers mount.
+ */
 export async function volumesOfCluster(connection: Connection, clusterUid: string): Promise<string[]> {
   const filters = { label: [`${labels.cluster}=${clusterUid}`] };
   try {

@@ -71,8 +71,8 @@ export class ImageVolumes {
   readonly #options: ImageVolumesOptions;
   readonly #events: EventRecorder;
   /**
-   * The IDs of the containers found at startup. Their volumes may be anonymous, so these containers must be removed
-   * without their volumes.
+   * The IDs of the containers that already mounted image volumes at startup. These containers must be removed without
+   * Docker's volume cleanup, which would delete any anonymous volumes and their data.
    */
   readonly #adoptedContainerIds = new Set<string>();
   /** One lock per service, so that two replicas never choose the same volumes. */
@@ -134,7 +134,8 @@ export class ImageVolumes {
   }
 
   /**
-   * Records the volumes of existing containers, which an earlier release may have started. Call it once, at startup.
+   * Adopts the volumes of existing containers by recording them as PersistentVolumes. An earlier Wherry version may
+   * have started those containers without such records. Call this method once, at startup.
    */
   async adoptExisting(signal: AbortSignal): Promise<void> {
     const { pods, clock, log } = this.#options;
@@ -163,9 +164,9 @@ export class ImageVolumes {
   }
 
   /**
-   * Finds the volumes of each pod's newest container. Also adds every container that mounts one of these volumes, or an
-   * already recorded volume, to `#adoptedContainerIds`. Older containers matter too, because Docker removes an
-   * anonymous volume with the container that created it.
+   * Returns the volumes of each pod's newest container. Also fills `#adoptedContainerIds` with every container that
+   * mounts a returned volume or an already recorded volume. That includes older containers, because removing the
+   * container that created an anonymous volume would also remove the volume.
    */
   async #scan(pods: readonly Observed<Pod>[]): Promise<ExistingVolumes[]> {
     const { client, docker, nodeName } = this.#options;
@@ -187,6 +188,7 @@ export class ImageVolumes {
     const records = await recordsOf(client, service, nodeName);
     this.#podsWithSlot.add(pod.metadata.uid);
     const recorded = records.filter(({ dockerVolume }) => volumes.some(({ name }) => name === dockerVolume));
+    // A `lastUsedMs` of 0 means that no time has been recorded yet.
     for (const record of recorded)
       if (record.lastUsedMs === 0 && record.lastPodUid === pod.metadata.uid)
         await markUsed(client, record, record.lastPodUid, clock.now());
@@ -222,8 +224,8 @@ export class ImageVolumes {
     if (inherited.length === paths.length) return inherited;
     await this.#firstAdoptionAttempt.promise;
     try {
-      // A service that shares another service's network runs in that service's pod. Its volumes go in the same slot,
-      // with the key "NAME:/PATH".
+      // With `network_mode: service:OTHER`, a container runs in the pod of OTHER and shares that pod's slot. Its
+      // volumes are recorded under "CONTAINER:/PATH" instead of "/PATH".
       const prefix = sharesPod ? `${config.name}:` : "";
       const keys = paths.map((path) => prefix + path);
       const assigned = await this.#withServiceLock(service, () => this.#assign(pod, service, keys));
@@ -242,7 +244,8 @@ export class ImageVolumes {
     const { uid } = pod.metadata;
     const rejection = this.#rejections.get(uid);
     if (rejection !== undefined && clock.monotonicMs() < rejection.untilMs) throw rejection.error;
-    // Read the unavailable slots before the records, so that a volume that becomes available in between is not missed.
+    // A slot is unavailable, for example, while a backup is being restored into it. Read the unavailable slots before
+    // the records, so that a volume is not missed if it becomes available between the two reads.
     const unavailable = await unavailableSlots(client, service);
     const records = (await recordsOf(client, service, nodeName)).filter(({ hasActiveClaim }) => hasActiveClaim);
     const existingSlot = await this.#chooseSlot(records, uid);
@@ -271,8 +274,8 @@ export class ImageVolumes {
   }
 
   /**
-   * Returns the pod's own slot, or else the most recently used free slot. Throws while a terminating pod still uses
-   * that slot.
+   * Returns the pod's own slot, or else the most recently used free slot. Throws if a terminating pod is still running
+   * with the volumes of that free slot.
    */
   async #chooseSlot(records: readonly RecordedVolume[], podUid: string): Promise<string | undefined> {
     const { pods, docker } = this.#options;
@@ -308,7 +311,10 @@ export class ImageVolumes {
     return `${Math.floor(clock.now()).toString(36)}-${nameSuffix(random)}`;
   }
 
-  /** Records the Docker volume `existing`, or a new one, as a PersistentVolume. */
+  /**
+   * Creates a PersistentVolume for `existingDockerVolume`. If that argument is omitted, creates a new Docker volume
+   * first.
+   */
   async #createPersistentVolume(
     pod: Observed<Pod>,
     service: ComposeService,

@@ -9,8 +9,8 @@ import type { ImageVolumesOptions } from "./image_volumes.ts";
 const inUseRetryMs = 5000;
 
 /**
- * Moves volumes that this node created for Dockerfile VOLUME instructions to the trash. A volume is moved once its
- * claim is deleted, if its reclaim policy is Delete.
+ * Reclaims the volumes that this node created for Dockerfile VOLUME instructions. If a volume's claim is deleted and
+ * its reclaim policy is Delete, its data is moved to the trash, where Wherry keeps deleted volumes for a while.
  */
 export async function reclaimImageVolumes(options: ImageVolumesOptions, signal: AbortSignal): Promise<void> {
   const { client, clock, random, log, docker, nodeName } = options;
@@ -33,7 +33,8 @@ export async function reclaimImageVolumes(options: ImageVolumesOptions, signal: 
       const isReleased = status.phase === "Released" && Boolean(spec.claimRef?.uid);
       if (!isReleased || spec.persistentVolumeReclaimPolicy !== "Delete") return undefined;
       if ((await docker.containersUsing(record.dockerVolume)).length > 0) return { requeueAfterMs: inUseRetryMs };
-      // Delete the object first, and only if it is unchanged, because a restore may be rebinding it.
+      // Delete the PersistentVolume before its data. The preconditions make the deletion fail if a restore has just
+      // bound the volume to a new claim.
       const { uid, resourceVersion } = metadata;
       await client.delete(persistentVolumeKind, { name }, { preconditions: { uid, resourceVersion } });
       pendingRemoval.set(name, { volume, dockerVolume: record.dockerVolume });

@@ -54,8 +54,9 @@ export async function recordsOf(client: Client, service: ComposeService, node: s
     const record = imageVolumeOf(volume);
     if (record?.node !== node || !isSameService(record, service)) return [];
     const uid = volume.spec.claimRef?.uid;
-    // If `claimRef` has no UID, the volume is not bound yet. That happens after a restore, which creates both the
-    // volume and its claim.
+    // If `claimRef` has no UID, the volume is not bound yet, and normally counts as claimed. The exception is a volume
+    // from an earlier, deleted namespace of the same name. That volume counts as claimed only if a claim with the
+    // expected name exists, as it does after a backup is restored.
     const hasClaim = uid
       ? claims.items.some(({ metadata }) => metadata.uid === uid && !metadata.deletionTimestamp)
       : !isFromDeletedNamespace(volume, namespace) ||
@@ -67,9 +68,10 @@ export async function recordsOf(client: Client, service: ComposeService, node: s
 }
 
 /**
- * Returns the service's slots, on any node, that must not be mounted now, with the reason for each. Restoring a backup
- * can make a slot unavailable in two ways: a volume is on hold while its data is replaced, or a claim has no volume
- * because the backup had no data for it.
+ * Returns the slots that must not be mounted now, with the reason for each. Covers the service's slots on all nodes.
+ * Restoring a backup can make a slot unavailable in two ways:
+ * - A volume has a "hold", a marker that blocks mounting while its data is being replaced.
+ * - A claim has no volume, because the backup contained no data for that claim.
  */
 export async function unavailableSlots(client: Client, service: ComposeService): Promise<Map<string, string>> {
   const labelSelector = `${imageVolumeKey},${composeProjectLabel}=${service.project}`;
@@ -144,7 +146,7 @@ export function createVolume(
   });
 }
 
-/** Creates the volume's claim, unless the volume was bound before. */
+/** Creates the volume's claim. Does nothing if the volume has ever been bound. */
 export async function ensureClaim(
   client: Client,
   volume: Observed<PersistentVolume>,

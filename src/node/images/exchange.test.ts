@@ -13,7 +13,8 @@ const credentials: RegistryCredentials = { username: "me", password: "mine", ser
 type OfferModifier = (offer: PeerOffer) => PeerOffer;
 
 /**
- * Creates a simulated node with an image puller. It fetches images from `others`, and `change` can modify their offers.
+ * Creates a simulated node with an image puller that fetches images from `peerNodes`. An "offer" is a peer's
+ * description of an image that it can serve. `modifyOffer` alters each offer that this node receives.
  */
 function createNode(
   name: string,

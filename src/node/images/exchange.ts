@@ -1,4 +1,7 @@
-/** Serves this node's images to other nodes, and fetches images from them. The rules are in DESIGN.md. */
+/**
+ * Serves this node's images to other nodes, and fetches images from them. An image is "public" if it was pulled without
+ * credentials. The sharing rules are in DESIGN.md.
+ */
 import type { Clock } from "../../env/clock.ts";
 import { describeError } from "../../env/log.ts";
 import { canRun, type Platform } from "../../lib/images/platform.ts";
@@ -58,7 +61,10 @@ export class ImageExchange {
     return { id, content, architecture, isPublic, digest: isPublic ? digest : undefined, tag };
   }
 
-  /** The archive of an image that `offer` returned. Undefined if the name no longer refers to `id`. */
+  /**
+   * Streams an offered image as a `docker save` archive. Returns undefined if the name `image` no longer refers to
+   * `id`.
+   */
   async archive(image: string, id: string, signal: AbortSignal): Promise<AsyncIterable<Uint8Array> | undefined> {
     const currentOffer = await this.offer(image);
     return currentOffer?.id === id ? this.#options.runtime.saveImage(currentOffer.tag, signal) : undefined;
@@ -80,7 +86,8 @@ export class ImageExchange {
       otherTransfer !== undefined;
       otherTransfer = this.#inFlight.get(name)
     ) {
-      // If the other transfer fails, try again: it may have been aborted because its pod was deleted.
+      // Wait for the transfer that another pod started. If that transfer fails, start a new one, because it may only
+      // have been aborted by the deletion of the other pod.
       const fetched = await otherTransfer;
       if (fetched !== undefined) return fetched;
     }
@@ -147,7 +154,8 @@ export class ImageExchange {
     }
     const loaded = await runtime.imageStatus(image);
     if (loaded === undefined) throw new Error("its archive contains no image with that name");
-    // The ID differs from the offer's if the nodes use different image stores.
+    // Record the pull again with the loaded image's ID. That ID differs from the offered ID if the two nodes use
+    // different Docker image stores (classic or containerd).
     const isAdded = !imagesBefore.some(({ id }) => id === loaded.id);
     if (isPublic) await origins.record(name, loaded, { isPublic, digest, isAdded });
     return loaded;

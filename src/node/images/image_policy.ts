@@ -6,10 +6,16 @@ import type { ObservedImage } from "../container/runtime.ts";
 import { repositoryOf } from "./pull_secrets.ts";
 import { normalizedName } from "./reference.ts";
 
-/** An image that Wherry pulled from a registry, either on this node or on the node that this node fetched it from. */
+/**
+ * The record of one registry pull by Wherry. If the image was copied from another node, the record describes that
+ * node's pull.
+ */
 export interface Pull {
   readonly id: string;
-  /** A digest of the image's layers and config. Unlike `id`, it is the same in all of Docker's image stores. */
+  /**
+   * A digest of the image's layers and config. Unlike `id`, it is the same in Docker's classic and containerd image
+   * stores.
+   */
   readonly content?: string | undefined;
   /**
    * The normalized image name. Absent if a later pull of that name returned a different image, or if an earlier Wherry
@@ -29,7 +35,10 @@ export interface ImagePolicy {
   readonly isPullable: boolean;
   /** True if the image can be pulled again under each of its tags, so it may be removed. */
   readonly isRemovable: boolean;
-  /** True if `imagePullPolicy: Always` pulls this name from the registry. */
+  /**
+   * True if `imagePullPolicy: Always` pulls this name from the registry. If false, as for a locally built image, the
+   * local copy is used.
+   */
   readonly followsRegistry: boolean;
   /** True if other nodes may fetch the image, because no credentials were used to obtain it. */
   readonly isShareable: boolean;
@@ -42,7 +51,7 @@ export interface ImagePolicy {
 export const isSameImage = (a: Pick<Pull, "id" | "content">, b: Pick<Pull, "id" | "content">): boolean =>
   a.id === b.id || (a.content !== undefined && a.content === b.content);
 
-/** The image's digests in the repository of `name`, as normalized references. */
+/** Returns the image's normalized REPOSITORY@DIGEST references that have the same repository as `name`. */
 export const digestsIn = (name: string, { digests = [] }: PolicyImage): string[] =>
   digests.filter((one) => repositoryOf(one) === repositoryOf(name)).map(normalizedName);
 
@@ -65,8 +74,8 @@ export function imagePolicy(pulls: readonly Pull[], image: PolicyImage, name: st
   };
   const pull = pullOf(name);
   const { sources, tags } = image;
-  // Docker records the repository that an image came from but not the tag, so `sources` cannot show that a particular
-  // tag was pulled.
+  // `sources` lists the repositories that Docker pulled the image from, and is empty for a locally built image. It has
+  // no tags, so it cannot prove that a particular tag was pulled.
   const isFromRepository = sources?.some((source) => isSourceOf(source, name)) === true;
   const isInRegistry = imagePulls.length > 0 || (sources ?? []).length > 0;
   return {

@@ -1,4 +1,4 @@
-/** The kubelet's route /wherry/v1/images, which reports the node's images to the CLI and to deploys. */
+/** The kubelet's route /wherry/v1/images. The CLI and Wherry's deploy code use it to look up the node's images. */
 import type { ContainerRuntime, ObservedImage } from "../container/runtime.ts";
 import { digestsIn } from "./image_policy.ts";
 import type { ImageOrigins } from "./origins.ts";
@@ -25,6 +25,7 @@ export async function handleImagesRequest(
   const { tags, sizeBytes, id } = image;
   const digests: string[] = [];
   for (const digest of image.digests ?? []) if ((await origins.policy(image, digest)).isPullable) digests.push(digest);
+  // `pulledAs` is the REPOSITORY@DIGEST of the image's last recorded pull.
   return Response.json([{ names: tags, sizeBytes, id, digests, pulledAs: await origins.digestOf(image) }]);
 }
 
@@ -35,7 +36,8 @@ async function inspect(name: string, runtime: Runtime): Promise<ObservedImage | 
 async function list(runtime: Runtime, origins: ImageOrigins) {
   const rows = [];
   for (const listedImage of await runtime.listImages()) {
-    // `listImages` omits each image's `sources`. Only untagged images need them, so inspect only those.
+    // Deciding whether an untagged image is removable requires its `sources` (the repositories that it was pulled
+    // from). `listImages` omits that field, so inspect each untagged image.
     const image = (listedImage.tags.length === 0 && (await runtime.imageStatus(listedImage.id))) || listedImage;
     const { id, tags, sizeBytes } = image;
     rows.push({ names: tags, sizeBytes, id, isRemovable: (await origins.policy(image)).isRemovable });

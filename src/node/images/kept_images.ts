@@ -8,8 +8,8 @@ import { isForbidden, isNotFound } from "../../kinds/meta/status_error.ts";
 const timeoutMs = 2000;
 
 /**
- * Returns a function that lists the images to keep: those of recently deployed application versions ("releases"). While
- * the API is unreachable, that function returns the last list that it has read, or undefined if it has read none.
+ * Returns a function that lists the images that garbage collection must keep for rollbacks. While the API is
+ * unreachable, the function returns its previous result, or undefined if no read has succeeded yet.
  */
 export function keptImagesReader(client: Client, clock: Clock): () => Promise<readonly string[] | undefined> {
   let lastList: readonly string[] | undefined;
@@ -18,7 +18,7 @@ export function keptImagesReader(client: Client, clock: Clock): () => Promise<re
       const { data } = await client.get(configMapKind, keptImagesConfigMap);
       lastList = (data?.[keptImagesKey] ?? "").split("\n").filter(Boolean);
     } catch (error) {
-      // A server that runs an older Wherry version denies the request.
+      // Treat Forbidden like a missing ConfigMap, because servers with an older Wherry version deny this request.
       if (isNotFound(error) || isForbidden(error)) lastList = [];
     }
   };

@@ -13,7 +13,11 @@ const openOrigins = (files = new SimPodFiles(), sources?: readonly string[]) =>
   new ImageOrigins(files, "/data", { imageSources: async () => sources });
 const pullRecord = (isPublic: boolean) => ({ isPublic, digest: undefined, isAdded: true });
 
-/** The names of the policy's flags that are set. */
+/**
+ * Returns the names of the true flags in the image's policy, separated by spaces. An image is backed up unless it has
+ * `isPullable`, and is kept unless it has `isRemovable`. `followsRegistry` means that `imagePullPolicy: Always` pulls
+ * the image again.
+ */
 async function policyFlags(
   origins: ImageOrigins,
   observedImage: ObservedImage,

@@ -65,15 +65,15 @@ export class ImageOrigins {
 
   /**
    * Returns what may be done with the image, such as whether it can be pulled again. Uses only the recorded pulls and
-   * `image.sources`, and does not call Docker.
+   * `image.sources` (the repositories that Docker pulled the image from), and does not call Docker.
    */
   async policy(image: PolicyImage, name?: string): Promise<ImagePolicy> {
     return imagePolicy((await this.#load()).pulls, image, name);
   }
 
   /**
-   * Like `policy`, but asks Docker for the image's sources if they are unknown and no pull of `name` is recorded. That
-   * may read the entire image.
+   * Like `policy`, but also looks up `image.sources` in Docker if that field is missing and no pull of `name` is
+   * recorded. The lookup can be slow, because it may read the entire image.
    */
   async fullPolicy(image: ObservedImage, name: string): Promise<ImagePolicy> {
     const policy = await this.policy(image, name);
@@ -83,16 +83,16 @@ export class ImageOrigins {
   }
 
   /**
-   * Returns the ID of the image with this registry digest. Docker cannot look this up for an image that came from
-   * another node, because it has no digest for such an image.
+   * Returns the ID of the image with this registry digest. Unlike a lookup in Docker, this also finds images that were
+   * copied from another node, for which Docker has no digest.
    */
   async idOf(digest: string): Promise<string | undefined> {
     return (await this.#load()).pulls.findLast((pull) => pull.digest === digest)?.id;
   }
 
   /**
-   * The digest under which the image was last pulled. The containerd store drops this digest when the image loses its
-   * tag.
+   * Returns the digest of the image's last recorded pull. Docker may no longer have this digest, because the containerd
+   * image store drops it when the image loses its tag.
    */
   async digestOf(image: Pick<Pull, "id" | "content">): Promise<string | undefined> {
     return (await this.#load()).pulls.findLast((pull) => pull.digest !== undefined && isSameImage(pull, image))?.digest;
@@ -111,7 +111,7 @@ export class ImageOrigins {
     return this.#change((state) => {
       const isReplaced = (pull: Pull) => pull.name === name && isSameImage(pull, image);
       const replacedPull = state.pulls.find(isReplaced);
-      // Clear the name from earlier pulls, because it now refers to a different image in the registry.
+      // In the registry, the name now refers to this image. Remove the name from the pull records of all other images.
       const others = state.pulls
         .filter((pull) => !isReplaced(pull))
         .map((pull) => (pull.name === name ? { ...pull, name: undefined } : pull));
@@ -132,7 +132,10 @@ export class ImageOrigins {
     return this.#change(({ addedImageIds }) => void addedImageIds.delete(id));
   }
 
-  /** Drops the record of a removed image, so that a copy that a user loads later is not assumed to be in a registry. */
+  /**
+   * Drops the record of a removed image. Otherwise, if a user later loaded the same image manually, Wherry would assume
+   * that it can still be pulled from a registry.
+   */
   forget(id: string): Promise<void> {
     return this.#change((state) => {
       state.pulls = state.pulls.filter((pull) => pull.id !== id);

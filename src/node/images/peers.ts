@@ -6,15 +6,19 @@ export interface ImagePeers {
   offers(image: string): Promise<readonly PeerOffer[]>;
 }
 
+/** A node's description of an image that it can send to other nodes. */
 export interface ImageOffer {
   readonly id: string;
-  /** The image's content digest, which is the same in every image store. Earlier releases do not send it. */
+  /**
+   * A digest of the image's layers and config. Unlike `id`, it is the same in Docker's classic and containerd image
+   * stores. Nodes with an earlier Wherry version do not send it.
+   */
   readonly content?: string | undefined;
   /** True if the image was pulled under this name without credentials. */
   readonly isPublic: boolean;
-  /** The image's architecture. Releases that ran only on amd64 do not send it. */
+  /** The image's architecture. Absent if the node runs an earlier, amd64-only Wherry version. */
   readonly architecture?: string | undefined;
-  /** REPOSITORY@DIGEST of a public image. Earlier releases do not send it. */
+  /** REPOSITORY@DIGEST of a public image. Nodes with an earlier Wherry version do not send it. */
   readonly digest?: string | undefined;
 }
 

@@ -33,7 +33,8 @@ interface RegistryLocation {
 function locationOf(text: string): RegistryLocation {
   const [authority = "", ...path] = text.replace(/^https?:\/\//, "").split("/");
   const [host = "", port = ""] = authority.split(":");
-  // Older Docker configs append "/v1/" or "/v2/" to a key that applies to the entire registry.
+  // Strip "/v1/" or "/v2/". In older Docker configs, a key such as "https://index.docker.io/v1/" covers the entire
+  // registry.
   const subPath = path
     .join("/")
     .replace(/^v[12](\/|$)/, "")

@@ -68,6 +68,8 @@ export class ImagePuller {
     }
     const policy = container.imagePullPolicy ?? "IfNotPresent";
     const localImage = await this.#runtime.imageStatus(image);
+    // Even with the policy Always, use the local image if it did not come from this name's repository, such as a
+    // locally built image.
     if (localImage && (policy !== "Always" || !(await this.#origins.fullPolicy(localImage, image)).followsRegistry)) {
       recordEvent(
         "Normal",
@@ -159,8 +161,8 @@ export class ImagePuller {
       if (pulledImage === undefined)
         throw new RuntimeError("ImageNotFound", `the image "${image}" was removed right after it was pulled`);
       const digests = digestsIn(image, pulledImage);
-      // Pick the digest that this pull added. The classic image store also lists digests from earlier pulls of the same
-      // content.
+      // Pick the digest that this pull added. There may be several to choose from, because Docker's classic
+      // (non-containerd) image store also lists the digests of earlier pulls of the same image.
       const isNew = (digest: string) =>
         localImage?.id !== pulledImage.id || !digestsIn(image, localImage).includes(digest);
       const digest = image.includes("@") ? normalizedName(image) : digests.find(isNew);

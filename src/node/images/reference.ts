@@ -1,4 +1,4 @@
-/** Validates image references against the grammar of the distribution project: [host[:port]/]path[:tag][@digest]. */
+/** Validates and normalises image references in Docker's syntax: [host[:port]/]path[:tag][@digest]. */
 import { repositoryOf } from "./pull_secrets.ts";
 
 const pathComponent = "[a-z0-9]+(?:(?:\\.|_|__|-+)[a-z0-9]+)*";
@@ -17,8 +17,8 @@ export function imageNameProblem(image: string): string | undefined {
 }
 
 /**
- * Normalises "nginx" to "docker.io/library/nginx:latest". With a digest, the tag is dropped, because registries ignore
- * it.
+ * Normalises "nginx" to "docker.io/library/nginx:latest". If the reference has both a tag and a digest, the tag is
+ * dropped, because registries use only the digest.
  */
 export function normalizedName(image: string): string {
   const digest = /@.*/.exec(image)?.[0];

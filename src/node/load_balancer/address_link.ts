@@ -9,8 +9,8 @@ export interface AddressLink {
    */
   setAddresses(addresses: readonly HeldAddress[]): Promise<void>;
   /**
-   * Sends gratuitous ARP again, because a neighbour that missed the first announcement would still send traffic to the
-   * IP's previous holder.
+   * Sends gratuitous ARP for the IP again. A neighbour that missed the first announcement would otherwise keep sending
+   * traffic to the node that had the IP before.
    */
   announce(address: string): void;
   /**
@@ -26,8 +26,8 @@ export interface AddressLink {
 export interface HeldAddress {
   readonly address: string;
   /**
-   * If true, the IP is released when this process dies, because another node can take it over. Other IPs outlive the
-   * process.
+   * True if another node (the standby) can take over the IP. Such an IP is released when this process dies. An IP
+   * without a standby stays configured.
    */
   readonly hasStandby: boolean;
 }
@@ -36,8 +36,8 @@ export interface ArpObservations {
   /** The IPs for which another host sent an ARP reply. */
   readonly addresses: ReadonlySet<string>;
   /**
-   * The IPs for which a probe was sent. An IP is missing if it is on none of this host's networks, or if ARP cannot be
-   * received.
+   * The IPs for which a probe was sent. An IP is not probed if it is outside this host's networks, or if this host
+   * cannot listen for ARP.
    */
   readonly probed: ReadonlySet<string>;
 }

@@ -12,6 +12,10 @@ import { FakeApi } from "../../sim/fake_api.ts";
 import { type Simulation, simulate } from "../../sim/simulation.ts";
 import { type AnnouncerState, runAddressAnnouncer, shouldHold } from "./announcer.ts";
 
+/**
+ * The LoadBalancer IP under test. A Lease assigns it to one node (the holder), and may name a standby node that takes
+ * over if the holder fails.
+ */
 const address = "192.0.2.100";
 
 test("shouldHold depends on the node's role, quorum and ARP replies", () => {
@@ -39,8 +43,8 @@ test("shouldHold depends on the node's role, quorum and ARP replies", () => {
 });
 
 /**
- * Runs an announcer for each host on one network. Hosts in `connected` reach a quorum, and hosts in `unplugged` are off
- * the network.
+ * Runs an announcer for each host on one network. To make a host lose quorum, remove it from `hostsWithQuorum`. To take
+ * a host off the network, add it to `unplugged`.
  */
 function startAnnouncers(sim: Simulation, names: readonly string[]) {
   const { clock, log } = sim;
@@ -124,7 +128,7 @@ test("with two servers, the standby takes over without a quorum", () =>
     connected.clear();
     unplugged.add("a");
     await waitForHolders("b", 2500);
-    // When node a returns, quorum is restored. The Lease still names node a as the holder, so it takes the IP back.
+    // When "a" returns, quorum is restored. The Lease still names "a" as the holder, so "a" takes the IP back.
     unplugged.delete("a");
     connected.add("a").add("b");
     await waitForHolders("a", 1500);
@@ -140,7 +144,7 @@ test("a planned handover leaves no gap, and a shutdown releases only IPs with a 
     hosts[1]?.stop.abort();
     await waitForHolders("", 100);
     await waitForHolders("a", 1200);
-    // An IP without a standby outlives the process, as pods do.
+    // An IP without a standby stays configured after the process stops, just as the node's pods keep running.
     await writeLease({ holder: "a" });
     await sim.clock.advance(1000);
     hosts[0]?.stop.abort();

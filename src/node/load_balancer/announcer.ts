@@ -52,7 +52,9 @@ const retryMs = 1000;
 const announceAgainTicks: ReadonlySet<number> = new Set([1, 5, 25]);
 
 export interface AnnouncerState {
+  /** The role that the IP's Lease assigns to this node. */
   readonly role: "holder" | "standby";
+  /** True if the IP is currently configured on this node, whatever the node's role. */
   readonly isHolding: boolean;
   /** True if this node can reach a quorum of servers. */
   readonly hasQuorum: boolean;
@@ -63,9 +65,9 @@ export interface AnnouncerState {
 }
 
 /**
- * Decides whether this node should hold an IP that has a standby. The holder always holds the IP while it can reach a
- * quorum. In all other cases the decision is based on ARP: a node that is still on the network takes the IP if no other
- * host replies for it, and releases the IP if another host does.
+ * Decides whether this node should configure an IP that has a standby. If the Lease names this node as the holder and
+ * the node can reach a quorum, the result is always true. Otherwise ARP decides: a node that is still on the network
+ * takes the IP if no other host replies for that IP, and releases the IP if another host replies.
  */
 export function shouldHold(state: AnnouncerState): boolean {
   const { role, isHolding, hasQuorum, isOnNetwork } = state;
@@ -136,8 +138,8 @@ class AddressReconciler {
   async sync(assignedLeases: readonly AddressLease[]): Promise<void> {
     const { clock, nodeName, link } = this.#options;
     const leasesWithStandby = assignedLeases.filter(({ standby }) => standby !== undefined);
-    // Quorum checks start only when the first IP with a standby is assigned, so none has succeeded yet. Treat the
-    // arrival of that IP's Lease as proof of a quorum.
+    // Quorum checks run only while an assigned IP has a standby. When the first such Lease arrives, no recent check
+    // exists, so treat the Lease's arrival as proof of a quorum.
     if (leasesWithStandby.length > 0 && !this.#hasAddressWithStandby) this.#lastQuorumMs = clock.monotonicMs();
     this.#hasAddressWithStandby = leasesWithStandby.length > 0;
     if (this.#hasAddressWithStandby) this.#checkQuorum();
@@ -185,15 +187,16 @@ class AddressReconciler {
       // Also reset the timer if the IP could not be probed, because a missing reply then proves nothing.
       if (hasReply || !pollResult.probed.has(address) || !this.#lastReplyMs.has(address))
         this.#lastReplyMs.set(address, nowMs);
-      // Another host still responds for an IP that this node holds, so restart the gratuitous ARP.
+      // If another host still replies for an IP that this node holds, reset the tick count so that gratuitous ARP is
+      // repeated.
       if (hasReply && this.#ticksByHeldAddress.has(address)) this.#ticksByHeldAddress.set(address, 0);
     }
     return nowMs;
   }
 
   /**
-   * Starts a quorum check if one is due. If the previous check is hanging, a new one is started at most once a second,
-   * because the new one may succeed.
+   * Starts a quorum check if one is due. A hanging check does not block later checks: the next check starts after
+   * `quorumRetryMs`.
    */
   #checkQuorum(): void {
     const { clock, checkQuorum } = this.#options;

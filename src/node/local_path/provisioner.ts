@@ -40,7 +40,10 @@ export interface LocalPathOptions {
   readonly baseDirectory: string;
   /** Whether a pod on this node still uses the PersistentVolume, even if the pod is gone from the API. */
   readonly isInUse: (volumeName: string) => Promise<boolean>;
-  /** Moves the directory of a deleted volume to the trash. It is not an error if the directory is absent. */
+  /**
+   * Moves the directory of a deleted volume to the trash, where Wherry keeps deleted data for a while. It is not an
+   * error if the directory is absent.
+   */
   readonly moveToTrash: (path: string, volume: Observed<PersistentVolume>) => Promise<unknown>;
 }
 
@@ -62,10 +65,10 @@ const inUseRetryMs = 500;
 const directoryParameter = "nodePath";
 
 /**
- * Runs the local-path provisioner, which creates and deletes this node's local volumes. A volume's directory is created
- * before its PersistentVolume is created, and deleted before the PersistentVolume is deleted. Interrupted steps are
- * retried, and empty orphaned directories are removed at the next start. Data is deleted only if the volume is
- * released, its reclaim policy is Delete at that moment, and no pod uses it.
+ * Runs the local-path provisioner, which creates and deletes this node's local volumes. Both creation and deletion
+ * handle the directory first and the PersistentVolume second. Interrupted steps are retried, and empty orphaned
+ * directories are removed at the next start. Data is deleted only if the volume is released, its reclaim policy is
+ * Delete at that moment, and no pod uses it.
  */
 export async function runLocalPathProvisioner(options: LocalPathOptions, signal: AbortSignal): Promise<void> {
   const { client, clock, directories, nodeName, baseDirectory } = options;
@@ -195,6 +198,7 @@ export async function runLocalPathProvisioner(options: LocalPathOptions, signal:
     const volume = await client.get(persistentVolumeKind, { name });
     if (volume.metadata.uid !== cached.metadata.uid || !isReleased(volume)) return undefined;
     const { uid, resourceVersion } = volume.metadata;
+    // As in Kubernetes, the data of a manually created hostPath volume is deleted only if it is under /tmp.
     const temporaryPath = deletableHostPath(volume);
     if (temporaryPath !== undefined) {
       await directories.remove(temporaryPath);
@@ -244,8 +248,8 @@ export async function runLocalPathProvisioner(options: LocalPathOptions, signal:
   };
 
   /**
-   * Removes directories whose claim was deleted before its volume was created. They are empty, because no pod has
-   * mounted them.
+   * Removes orphaned directories. A directory is orphaned if the claim was deleted before the PersistentVolume was
+   * created. Such a directory is empty, because no pod has mounted it.
    */
   const removeOrphans = async () => {
     for (const base of new Set([baseDirectory, ...classes.list().filter(isLocalPathClass).map(baseDirectoryOf)]))

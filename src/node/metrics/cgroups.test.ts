@@ -17,7 +17,10 @@ const version1 = {
   "memory/PATH/memory.stat": "inactive_file 7\ntotal_inactive_file 1000000\n",
 };
 
-/** Writes `files` to a temporary directory, and passes `check` a Cgroups that reads them in place of /sys/fs/cgroup. */
+/**
+ * Writes `files` to a temporary directory that stands in for /sys/fs/cgroup. Then calls `check` with a Cgroups reader
+ * for that directory.
+ */
 async function withCgroups(files: Readonly<Record<string, string>>, check: (cgroups: Cgroups) => void) {
   const root = await mkdtemp(join(tmpdir(), "cgroups-"));
   try {

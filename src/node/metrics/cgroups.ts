@@ -70,8 +70,8 @@ export class Cgroups {
   }
 
   /**
-   * The working set of the parent of all pod cgroups, with either cgroup driver. Undefined if that cgroup does not
-   * exist.
+   * Returns the combined working set of all pods, read from their parent cgroup. That cgroup's name depends on the
+   * cgroup driver. Returns undefined if the cgroup does not exist.
    */
   podsWorkingSetBytes(): number | undefined {
     return this.#workingSetBytes("/wherry.slice") ?? this.#workingSetBytes("/wherry");

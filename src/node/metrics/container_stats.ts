@@ -54,6 +54,7 @@ export function containerStats(cgroups: Cgroups, id: string): ContainerStats | u
     threads: readNumber("pids", "pids.current"),
   };
   if (cgroups.version === 2) {
+    // The controller argument is empty, because cgroup v2 has no separate directory per controller.
     const cpu = readTable("", "cpu.stat");
     const memory = readTable("", "memory.stat");
     const events = readTable("", "memory.events");

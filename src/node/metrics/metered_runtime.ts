@@ -1,4 +1,7 @@
-/** Wraps a container runtime and counts its calls, under the kubelet's names for CRI operations. */
+/**
+ * Wraps a container runtime to count and time its calls. The metrics use the same operation names as the Kubernetes
+ * kubelet.
+ */
 import type { Clock } from "../../env/clock.ts";
 import { Counter, Histogram } from "../../lib/prometheus_metrics.ts";
 import type { ContainerRuntime } from "../container/runtime.ts";
@@ -50,7 +53,7 @@ export class RuntimeMeters {
   );
 }
 
-/** Wraps `runtime` so that its calls are recorded in `meters`. */
+/** Wraps `runtime` so that its calls are recorded in `metrics`. */
 export function meteredRuntime(runtime: ContainerRuntime, clock: Clock, meters: RuntimeMeters): ContainerRuntime {
   let lastListStartMs: number | undefined;
   const recordDuration = (operation: string, startedAt: number) => {

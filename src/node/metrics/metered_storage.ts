@@ -68,7 +68,7 @@ export class MeteredStorage extends PodStorage {
   }
 }
 
-/** The name of the volume's plugin in metrics, such as "kubernetes.io/nfs". */
+/** Returns the volume plugin name to use as a metric label, such as "kubernetes.io/nfs". */
 export function pluginOf(volume: DeepReadonly<Volume>): string {
   const { name: _, ...sources } = volume;
   const [source = ""] = Object.entries(sources).flatMap(([field, value]) => (value === undefined ? [] : [field]));

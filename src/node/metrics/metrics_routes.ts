@@ -18,7 +18,7 @@ import { type SummarySources, statsSummary } from "./summary.ts";
 export interface MetricsRoutesSources extends KubeletMetricsSources, SummarySources {
   history(minutes: number): UsageHistoryReport;
   timeSeries(minutes: number, steps: number, namespace: string | undefined): UsageTimeSeries;
-  /** Statistics of the connections between pods. Absent if they are not collected. */
+  /** Returns statistics of the connections between pods. Absent if the node does not collect these statistics. */
   readonly traffic?: (() => Promise<NodeTraffic>) | undefined;
 }
 

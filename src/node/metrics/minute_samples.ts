@@ -18,7 +18,7 @@ export class MinuteSamples {
   #cpuMillis = new Uint16Array(16);
   #memoryKib = new Uint32Array(16);
 
-  /** `minute` is the index of the minute in which the first sample is taken. */
+  /** Minutes are numbered by a counter that increases once a minute. `minute` is the number of the first minute. */
   constructor(minute: number) {
     this.#endMinute = minute;
     this.#cpuMillis.fill(noSample);
@@ -28,9 +28,9 @@ export class MinuteSamples {
     return this.#endMinute;
   }
 
-  /** Records a sample. `minute` must not be earlier than the last recorded one. */
+  /** Records a sample. `minute` must not be earlier than the last recorded minute. */
   record(minute: number, { cpuMillis, memoryBytes }: MinuteSample): void {
-    // Mark the minutes without a sample.
+    // Mark any skipped minutes as having no sample.
     for (; this.#endMinute < minute; this.#endMinute++) this.#put(this.#endMinute, noSample, 0);
     this.#put(minute, Math.min(Math.round(cpuMillis), noSample - 1), Math.round(memoryBytes / 1024));
     this.#endMinute = minute + 1;

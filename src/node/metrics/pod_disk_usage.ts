@@ -21,7 +21,7 @@ export interface PodDiskUsageOptions {
   readonly runtime: Pick<ContainerRuntime, "writableLayer">;
   readonly runtimeCache: RuntimeCache;
   readonly podsDir: string;
-  /** Undefined until Docker has responded. */
+  /** Returns Docker's data root, or undefined if Docker has not responded yet. */
   dockerRootDir(): Promise<string | undefined>;
   pods(): readonly Observed<Pod>[];
 }
@@ -33,7 +33,10 @@ export interface PodDiskUsage {
   readonly logs: ReadonlyMap<string, number>;
   /** Bytes of the disk-backed emptyDir volumes, by name. */
   readonly volumes: ReadonlyMap<string, number>;
-  /** Describes each part that could not be measured. If there are any, the sizes are a lower bound. */
+  /**
+   * One message for each layer or log that could not be measured. If the list is not empty, the real usage may be
+   * higher than the sizes above.
+   */
   readonly problems: readonly string[];
 }
 
@@ -48,6 +51,7 @@ interface Measurement {
    * removed.
    */
   readonly mustExist: boolean;
+  /** The directory to measure, a size that is already known, or the reason why neither is available. */
   readonly source: WritableLayer | { readonly problem: string };
 }
 

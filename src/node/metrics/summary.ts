@@ -116,6 +116,7 @@ export async function statsSummary(sources: SummarySources, onlyCpuAndMemory: bo
       ];
       const sum = (value: (container: (typeof containerSummaries)[number]) => number) =>
         containerSummaries.reduce((total, one) => total + value(one), 0);
+      // These counters are from the host's end of the veth pair, so sent and received are swapped below.
       const link = links.get(vethOf(uid));
       return [
         {

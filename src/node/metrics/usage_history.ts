@@ -16,14 +16,14 @@ export interface ContainerMinute extends MinuteSample {
 }
 
 /**
- * The maximum number of containers in the history, which is enough for a day of a job that runs every minute. Above the
- * limit, the oldest entries of the largest namespace are dropped.
+ * The maximum number of containers in the history. It is enough for 24 hours of a CronJob that runs every minute. Above
+ * the limit, the namespace with the most containers loses its oldest entries.
  */
 const maxContainers = 3000;
 
 export class UsageHistory {
   readonly #node = new MinuteSamples(0);
-  /** Keyed by "namespace/pod/container", in the order of their last sample. */
+  /** Keyed by "namespace/pod/container". The least recently sampled container comes first. */
   readonly #containers = new Map<string, MinuteSamples>();
 
   /** Records one minute's samples. `minute` is a counter that increases by one every minute. */
@@ -69,7 +69,7 @@ export class UsageHistory {
     };
   }
 
-  /** The averages and peaks of the `minuteCount` minutes up to `minute`. */
+  /** Returns the average and peak usage over a window that is `minuteCount` minutes long and ends at `lastMinute`. */
   report(minute: number, minuteCount: number): UsageHistoryReport {
     const from = minute - Math.min(minuteCount, maxMinutes) + 1;
     const pods = new Map<string, { readonly name: string; readonly minutes: MinuteSamples }[]>();
@@ -101,7 +101,10 @@ export class UsageHistory {
   }
 }
 
-/** Splits the `minuteCount` minutes that end at minute `to` into `steps` intervals, and averages each interval. */
+/**
+ * Splits a time window into `steps` intervals, and averages each interval. The window is `minuteCount` minutes long and
+ * ends at `lastMinute`.
+ */
 function seriesOf(series: readonly MinuteSamples[], to: number, minuteCount: number, steps: number): UsageSeries {
   const stepMinutes = minuteCount / steps;
   const parts = Array.from({ length: steps }, (_, step) =>
@@ -114,7 +117,8 @@ function seriesOf(series: readonly MinuteSamples[], to: number, minuteCount: num
 }
 
 /**
- * The average and peak of the summed samples from minute `from` to `to`, inclusive. Undefined if there are no samples.
+ * Adds up the buffers' samples minute by minute, and returns the average and peak of those totals. The range includes
+ * both ends. Returns undefined if the range has no samples.
  */
 function summarize(series: readonly MinuteSamples[], from: number, to: number): PastUsage | undefined {
   const [cpu, memory] = [

@@ -92,12 +92,12 @@ export class UsageTracker {
     return report;
   }
 
-  /** The averages and peaks of the last `minutes`, up to 24 hours. */
+  /** Returns the average and peak usage over the given number of past minutes, up to 24 hours. */
   history(minutes: number): UsageHistoryReport {
     return this.#history.report(this.#minuteNow(), minutes);
   }
 
-  /** A time series of the last `minutes` in `steps` steps. */
+  /** Returns the usage over the given number of past minutes, divided into `steps` intervals. */
   timeSeries(minutes: number, steps: number, namespace: string | undefined): UsageTimeSeries {
     return this.#history.timeSeries(this.#minuteNow(), minutes, steps, namespace);
   }
@@ -166,7 +166,7 @@ export class UsageTracker {
     const samples = this.#cpuSamples.get(id) ?? [];
     const latest = samples.at(-1);
     if (latest !== undefined && atMs - latest.atMs < minSampleGapMs) return;
-    // Of the samples that are older than the window, only the newest is needed.
+    // Drop the samples that are older than `preferredWindowMs`, but keep the newest of them as the baseline.
     const from = samples.findLastIndex((point) => atMs - point.atMs >= preferredWindowMs);
     this.#cpuSamples.set(id, [...samples.slice(Math.max(0, from)), { atMs, cpuMicros }]);
   }

@@ -15,7 +15,7 @@ export class IpAllocator {
     this.#sandboxAddresses = sandboxAddresses;
   }
 
-  /** Allocates an IP such as "10.42.0.7/24", which the pod holds until `free`. Throws if none is left. */
+  /** Allocates an IP such as "10.42.0.7/24". The pod keeps the IP until `free` is called. Throws if no IP is left. */
   allocate(podUid: string): string {
     const taken = new Set([...this.#sandboxAddresses().keys(), ...this.#addressByPodUid.values()]);
     const address = nextAddress(this.#podCidr, taken, this.#lastAllocated);

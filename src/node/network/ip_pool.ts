@@ -1,9 +1,9 @@
+/**
+ * IP arithmetic for the node's pod CIDR. This module stores nothing: callers read the IPs in use from the labels of
+ * existing sandboxes.
+ */
 import { formatIpv4, ipv4Octets, parseIpv4 } from "../../lib/ipv4.ts";
 
-/**
- * IP arithmetic for the node's pod CIDR. Pure. Nothing is stored: the IPs in use are read from the labels of existing
- * sandboxes.
- */
 export function parseAddress(text: string): number | undefined {
   return parseIpv4(text, { allowLeadingZeros: true });
 }
@@ -30,9 +30,8 @@ export function gatewayOf(podCidr: string): string {
 }
 
 /**
- * Returns the next free IP after `last`, wrapping around, or undefined if all are taken. `last` and the result include
- * a prefix length ("10.42.0.7/24"), as in a sandbox's label. The network, gateway and broadcast addresses are never
- * returned.
+ * Returns the next free IP after `lastAllocated`, wrapping around, or undefined if all are taken. All IPs include a
+ * prefix length, as in "10.42.0.7/24". The network, gateway and broadcast addresses are never returned.
  */
 export function nextAddress(podCidr: string, taken: ReadonlySet<string>, last: string | undefined): string | undefined {
   const { first, size, prefix } = parseNetwork(podCidr);

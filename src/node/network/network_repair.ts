@@ -60,7 +60,7 @@ export class NetworkRepair {
   #report({ restored, problems }: NetworkRepairResult): void {
     const { log, onProblemsChanged } = this.#options;
     const text = restored.join(", ");
-    // Log only once if the same parts are removed repeatedly.
+    // If the same parts have to be restored several times in a row, log them only the first time.
     if (text !== "" && text !== this.#lastRestored)
       log.warn("restored parts of the pod network that another process removed", { restored: text });
     this.#lastRestored = text;

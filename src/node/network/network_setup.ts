@@ -32,7 +32,9 @@ export class NetworkSetup {
     return this.#ready;
   }
 
-  /** Starts a setup after any earlier one, and retries until it succeeds or `signal` is aborted. */
+  /**
+   * Sets up the network once any earlier setup has finished. Retries until the setup succeeds or `signal` is aborted.
+   */
   start(signal: AbortSignal): void {
     this.#ready = this.#setUp(this.#ready, signal);
   }

@@ -1,7 +1,7 @@
 /**
  * Computes accept rules for host firewalls that use native nftables. A packet traverses every chain on its hook, and a
  * drop in any chain is final. The accept rules for pods must therefore be inserted into each chain that could drop.
- * Pure; pod_firewall.ts applies the rules.
+ * This module does no I/O: pod_firewall.ts applies the rules.
  */
 import { externalConnectionMark } from "./source_rules.ts";
 
@@ -29,7 +29,7 @@ export const firewallComment = "wherry pods";
 const iptablesTables = new Set(["filter", "mangle", "security", "raw", "nat"]);
 
 /**
- * Parses the output of `nft list chains`, and returns the chains that traffic from pods and IPv6 clients traverses.
+ * Parses the output of `nft list chains`, and returns the chains that filter traffic from pods or from IPv6 clients.
  * Excludes Wherry's chains, iptables' chains (which must be changed with iptables), and the chain that firewalld
  * creates during a reload.
  */
@@ -51,8 +51,8 @@ export function firewallChains(listing: string): FirewallChain[] {
 }
 
 /**
- * Matches connections from inside the cluster that the proxy forwarded to an endpoint. The proxy sets mark 0x8000 on
- * them (see proxy/dataplane/nftables/chains.ts).
+ * Matches cluster-internal connections that the proxy has forwarded to an endpoint. The proxy sets mark 0x8000 on these
+ * connections (see proxy/dataplane/nftables/chains.ts).
  */
 const proxiedMatch = `ct mark & 0x${(0x8000 | Number(externalConnectionMark)).toString(16)} == 0x8000`;
 /** Matches connections that lack `externalConnectionMark`, the mark for clients outside the cluster. */
@@ -62,8 +62,8 @@ function wantedMatches({ family, hook }: FirewallChain, foreignRules: string, co
   if (!/policy drop|\b(drop|reject|jump|goto|queue)\b/.test(foreignRules)) return [];
   if (hook === "forward")
     return [`iifname "${config.bridge}"`, `oifname "${config.bridge}" ${notExternalMatch}`, proxiedMatch];
-  // If the chain already accepts DNATed connections, as firewalld does, only IPv6 needs a rule. IPv6 connections to the
-  // proxy are marked but not DNATed.
+  // If the chain already accepts DNATed connections, as firewalld's chain does, IPv4 needs no rule. IPv6 still needs a
+  // rule, because IPv6 connections to the proxy are marked but not DNATed.
   if (family === "ip6" || /^\s*ct status dnat accept/m.test(foreignRules))
     return family !== "ip" && config.ipv6Ports.length > 0 ? [proxiedMatch] : [];
   return [`ip daddr ${config.proxyAddress} ct status dnat ${notExternalMatch}`, proxiedMatch];
@@ -72,7 +72,7 @@ function wantedMatches({ family, hook }: FirewallChain, foreignRules: string, co
 export interface ChainChange {
   /** The rules to insert. Empty if the chain cannot drop packets. */
   readonly missing: readonly string[];
-  /** Handles of Wherry's outdated rules, such as those of earlier versions, which accepted any source. */
+  /** The handles of the Wherry rules to delete. For example, earlier versions added rules that accepted any source. */
   readonly outdated: readonly string[];
 }
 
@@ -101,7 +101,10 @@ export function changeScript(chain: FirewallChain, { missing, outdated }: ChainC
   return insertRules(chain, missing) + deletions.join("");
 }
 
-/** Parses the ports of the proxy's set (proxy/dataplane/nftables/ipv6_ports.ts) from the output of `nft list set`. */
+/**
+ * Parses the proxy's published IPv6 ports from the output of `nft list set`. The set is defined in
+ * proxy/dataplane/nftables/ipv6_ports.ts.
+ */
 export function publishedPorts(listing: string): number[] {
   return /elements = \{([^}]*)\}/.exec(listing)?.[1]?.split(",").map(Number) ?? [];
 }
@@ -110,7 +113,10 @@ export function insertRules({ family, table, name }: FirewallChain, rules: reado
   return rules.map((rule) => `insert rule ${family} ${table} ${name} ${rule}\n`).join("");
 }
 
-/** Whether the output of `nft list table` has rules for pods, which suggests that an administrator has allowed them. */
+/**
+ * Whether the output of `nft list table` has rules for pods. Such rules suggest that an administrator has already
+ * allowed pod traffic.
+ */
 export function mentionsPods(listing: string, { bridge, proxyAddress, clusterCidr }: FirewallConfig): boolean {
   return [bridge, proxyAddress, clusterCidr].some((name) => listing.includes(name));
 }

@@ -47,7 +47,7 @@ export function nodePathOf(route: NodeRoute, { isOnLink, mtu, linkMtu }: Underla
   return { ...route, kind, mtu: mtu - overhead[kind], linkMtu: linkMtu - overhead[kind] };
 }
 
-/** The other node's tunnel address: the network address of its pod CIDR, which no pod has. */
+/** The other node's tunnel address. It is the network address of that node's pod CIDR, so it never belongs to a pod. */
 const tunnelAddress = ({ podCidr }: NodeRoute) => podCidr.replace(/\/.*/, "");
 
 /**
@@ -106,9 +106,10 @@ export function peersWithHandshake(output: string): Set<string> {
 }
 
 /**
- * Builds the configuration for `wg syncconf`. `mayRoam` means that a node may be behind NAT. If this node may roam, it
- * sends keepalives. If a peer may roam and has completed a handshake (its public key is in `handshakenPeers`), its
- * endpoint is omitted, so that the kernel keeps the endpoint it learned from the peer's packets.
+ * Builds the configuration for `wg syncconf`. `mayRoam` means that a node may be behind NAT.
+ * - If this node may be behind NAT, it sends keepalives.
+ * - If a peer may be behind NAT and has completed a handshake, its endpoint is omitted. The kernel then keeps the
+ *   endpoint that it learned from the peer's packets.
  */
 export function wireguardConfig(
   privateKey: string,

@@ -11,7 +11,7 @@ import { commonMode, type PodNetworkMode, podNetworkModes } from "./pod_network_
 export interface NodeRoutesOptions {
   /** A client that may watch all Nodes. */
   readonly networkClient: Client;
-  /** A client that may update this node's Node. */
+  /** A client that may update the local Node object. */
   readonly client: Client;
   readonly podNetwork: Pick<PodNetwork, "setRoutes" | "publicKey">;
   readonly clock: Clock;
@@ -31,7 +31,10 @@ const resyncMs = 600_000;
 const modeAnnotation = "wherry.io/pod-network";
 /** The Node annotation for the WireGuard public key. */
 const keyAnnotation = "wherry.io/wireguard-key";
-/** A Node annotation that is "true" if the node uses WireGuard and may be behind NAT, as an agent node may be. */
+/**
+ * A Node annotation that is "true" if the node uses WireGuard and may be behind NAT. This applies to worker nodes, for
+ * example.
+ */
 export const roamingAnnotation = "wherry.io/wireguard-roaming";
 
 /** The routes to the pods of all other nodes, sorted by pod CIDR. `ownMode` is the local node's configured mode. */
@@ -63,6 +66,7 @@ export async function runNodeRoutes(options: NodeRoutesOptions, signal: AbortSig
   signal.addEventListener("abort", onChange, { once: true });
   const informerRun = nodes.run(signal);
   await Promise.race([Promise.all([nodes.synced, networkReady()]), informerRun]);
+  // The routes that were last applied. A placeholder that is not JSON never matches, so it forces an update.
   let appliedRoutesJson = "none yet";
   let resyncTimer: Timer | undefined;
   let lastError = "";

@@ -8,13 +8,13 @@ import type { PodNetworkMode } from "./pod_network_mode.ts";
 export interface PodNetwork {
   /**
    * Sets up the node: the bridge with the gateway IP, IP forwarding, masquerading of traffic that leaves `clusterCidr`,
-   * and accept rules if Docker set the FORWARD policy to DROP. Idempotent; leftovers of a crashed run are reused or
-   * removed.
+   * and ACCEPT rules in the FORWARD chain if Docker has set its policy to DROP. Idempotent; leftovers of a crashed run
+   * are reused or removed.
    */
   prepareNode(config: NodeNetworkConfig): Promise<void>;
   /**
-   * Sets exactly these routes to other nodes' pod CIDRs, directly or through tunnels. If a route cannot be set, sets
-   * the remaining routes and then throws. Idempotent.
+   * Replaces all routes to other nodes' pod CIDRs, both direct and tunnelled. A route that cannot be set does not block
+   * the others: the error is thrown at the end. Idempotent.
    */
   setRoutes(routes: readonly NodeRoute[], localEndpoint: LocalEndpoint): Promise<void>;
   /** This node's WireGuard public key. The key pair is generated on first use. */
@@ -23,7 +23,7 @@ export interface PodNetwork {
    * Configures the network namespace of process `pid`: loopback, eth0 with `address`, and a default route. Idempotent.
    */
   attach(podUid: string, pid: number, address: string): Promise<void>;
-  /** Removes the pod's veth pair. A missing one is not an error. */
+  /** Removes the pod's veth pair, if it exists. */
   detach(podUid: string): Promise<void>;
   /**
    * Restores the bridge, links, rules, routes and sysctls if another process has removed them. It is cheap if nothing

@@ -6,8 +6,8 @@ export const podNetworkModes = ["auto", "routes", "vxlan", "wireguard"] as const
 export type PodNetworkMode = (typeof podNetworkModes)[number];
 
 /**
- * The mode that two nodes with different preferences both use. WireGuard takes precedence because it encrypts, then
- * VXLAN because it works on any network.
+ * Chooses one mode for two nodes that prefer different modes. The later entry in `podNetworkModes` wins. WireGuard
+ * ranks highest because it encrypts. VXLAN is next because it works on any network.
  */
 export function commonMode(one: PodNetworkMode, other: PodNetworkMode): PodNetworkMode {
   return podNetworkModes[Math.max(podNetworkModes.indexOf(one), podNetworkModes.indexOf(other))] ?? "auto";

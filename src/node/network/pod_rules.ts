@@ -1,4 +1,4 @@
-/** The nftables rules that apply to all pod traffic, as nft scripts. Pure; pod_network.ts applies them. */
+/** Builds the nft scripts for the rules that cover all pod traffic. pod_network.ts runs the scripts. */
 import { gatewayOf, macOf } from "./ip_pool.ts";
 import type { NodeNetworkConfig } from "./pod_network_link.ts";
 
@@ -17,8 +17,8 @@ const nodePorts = "30000-32767";
  * masqueraded, because a host's firewall may allow only node IPs.
  *
  * Neighbours identify this node by `nodeIp`, but the kernel would pick the link's primary address as the source. The
- * `to_neighbours` chain therefore SNATs two kinds of traffic for the neighbours' pods to `nodeIp`: traffic from the
- * host itself, and traffic that is marked for masquerading (0x4000). That chain runs just before the proxy's own
+ * `to_neighbours` chain therefore sets the source to `nodeIp` on traffic to a neighbour's pods. It does so only if the
+ * traffic comes from the host itself or is marked for masquerading (0x4000). The chain runs just before the proxy's own
  * masquerade rule.
  */
 export function natRules(
@@ -58,8 +58,8 @@ ${neighbourSnatChain}  chain postrouting {
 }
 
 /**
- * Routes traffic between pods on this node instead of bridging it, by redirecting their frames to the host. nftables
- * and conntrack therefore see all pod traffic, with or without br_netfilter.
+ * Builds the rules that redirect frames between this node's pods to the host, so that they are routed instead of
+ * bridged. nftables and conntrack therefore see all pod traffic, with or without br_netfilter.
  */
 export function bridgeRules({ podCidr }: NodeNetworkConfig): string {
   return `table bridge ${podTable}

@@ -6,15 +6,15 @@ import type { NetworkRepairResult } from "./pod_network_link.ts";
 export interface PolicyGate {
   /**
    * Waits until the pod's NetworkPolicies are enforced for `address` (such as "10.42.0.7"). The pod must not be
-   * attached to the network before then. If the initial list of policies has loaded and there are no policies, returns
-   * immediately. Never throws.
+   * attached to the network before then. Returns immediately if it is already known that there are no policies. Never
+   * throws.
    */
   waitUntilEnforced(pod: Observed<Pod>, address: string): Promise<void>;
   /** Called when the pod no longer has an IP. */
   releasePod(podUid: string): void;
   /**
-   * Like `PodNetwork.restore`, for the policy rules. `rulesMayDiffer` is true if another process may have changed the
-   * firewall rules.
+   * Restores the NetworkPolicy rules if they are missing. `rulesMayHaveChanged` is true if another process may have
+   * changed the firewall rules.
    */
   restore(rulesMayDiffer: boolean): Promise<NetworkRepairResult>;
 }

@@ -1,6 +1,7 @@
 /**
  * Builds the nftables rules that mark connections from outside the cluster, so that the accept rules in the host's
- * firewalls match only the cluster's own connections. Pure; pod_firewall.ts loads the rules. See ../DESIGN.md.
+ * firewalls match only the cluster's own connections. This module does no I/O: pod_firewall.ts loads the rules. See
+ * ../DESIGN.md.
  */
 import { createHash } from "node:crypto";
 import { vxlan, wireguard } from "./node_paths.ts";
@@ -18,11 +19,14 @@ export interface Sources {
   readonly serviceCidr: string;
   /** Addresses of the nodes that route to this node's pods without a tunnel. */
   readonly nodes: readonly string[];
-  /** The bridges of this host's ordinary Docker containers. Their traffic is treated as the node's own. */
+  /**
+   * The bridges of this host's ordinary Docker containers. Traffic from these bridges is treated as if it came from the
+   * node itself.
+   */
   readonly dockerBridges: readonly string[];
   /**
    * True if the host's firewall accepts every DNATed connection, as firewalld does. External traffic to Service IPs
-   * would then bypass the firewall.
+   * would then bypass the firewall, so Wherry's own rules drop that traffic.
    */
   readonly acceptsAllDnat: boolean;
 }
@@ -32,7 +36,10 @@ export function dockerBridgesIn(devices: string): string[] {
   return [...devices.matchAll(/^\s*(docker0|br-[0-9a-f]{12}):/gm)].map(([, name = ""]) => name).sort();
 }
 
-/** Whether the output of nft or iptables-save has a rule, other than Wherry's, that accepts all DNATed connections. */
+/**
+ * Whether the output of nft or iptables-save has a rule that accepts all DNATed connections. Wherry's own rules are
+ * ignored.
+ */
 export function acceptsAllDnat(rules: string): boolean {
   return rules
     .split("\n")
@@ -42,7 +49,7 @@ export function acceptsAllDnat(rules: string): boolean {
 }
 
 /**
- * Returns an nft script that replaces the table, and a digest of `sources`. The digest appears in the table's listing,
+ * Returns an nft script that replaces the table, and a digest of `config`. The digest appears in the table's listing,
  * so that callers can tell whether the table is up to date.
  */
 export function sourceRules(sources: Sources): { readonly script: string; readonly digest: string } {
@@ -69,8 +76,8 @@ export function sourceRules(sources: Sources): { readonly script: string; readon
     ]),
     // Drop external packets that have a pod's source address, because they are spoofed.
     chain("input", "filter - 6", [...skipInternalRules, `ip saddr ${clusterCidr} drop`, ...dropDnatRules]),
-    // Drop only packets for pods and Services, because with br_netfilter this hook also sees traffic between bridged
-    // virtual machines.
+    // Drop spoofed packets only if they are addressed to a pod or a Service. With br_netfilter, this hook also sees
+    // unrelated traffic between bridged virtual machines, which must not be dropped.
     chain("forward", "filter - 6", [
       ...skipInternalRules,
       `ip saddr ${clusterCidr} oifname ${deviceSet(podDevices)} drop`,

@@ -28,7 +28,7 @@ export interface PlanInput {
   probeStateOf(container: ObservedContainer): ProbeState;
   /** The CPU and memory resources that the container currently has. */
   appliedResources(container: ObservedContainer): Resources;
-  /** Milliseconds until a container of this name that exited at `finishedAtMs` may be restarted. */
+  /** Returns the remaining restart back-off of the named container. `finishedAtMs` is when the container exited. */
   backOffMs(name: string, finishedAtMs: number): number;
   /** Milliseconds since the epoch. */
   readonly nowMs: number;
@@ -54,16 +54,18 @@ export interface ContainerKill {
   readonly graceSeconds?: number | bigint | undefined;
 }
 
-/** A running container to resize in place to the resources in `container`. */
+/** An in-place resize. `id` identifies the running container, and `container` is the spec with the new resources. */
 export interface ContainerResize {
   readonly id: string;
   readonly container: AnyContainer;
 }
 
 export interface PodPlan {
-  /** Obsolete sandboxes, which are stopped with their containers before a new one is created. */
+  /**
+   * The IDs of obsolete sandboxes. These sandboxes and their containers are stopped before a new sandbox is created.
+   */
   readonly stopSandboxes: readonly string[];
-  /** The attempt number of a sandbox to create before starting the containers. */
+  /** The attempt number of the new sandbox. Set only if a sandbox must be created before the containers start. */
   readonly createSandbox?: number;
   readonly kill: readonly ContainerKill[];
   readonly resize: readonly ContainerResize[];
@@ -111,6 +113,7 @@ export function shouldRestart(
   exited: ObservedContainer,
 ): boolean {
   if (exited.replaced || (isInit && isSidecar(container))) return true;
+  // Pods that were converted from Docker Compose can have their own restart policy (see final_exits.ts).
   if (exited.isFinal) return false;
   const code = exited.exitCode ?? 0;
   for (const rule of container.restartPolicyRules ?? []) {
@@ -138,8 +141,8 @@ export function planPod(input: PlanInput): PodPlan {
   };
 
   /**
-   * Returns the start action for a container, or undefined if it must not start now. The init containers before it must
-   * be done.
+   * Returns the start action for a container, or undefined if the container must not start now. Call it only after all
+   * preceding init containers are done.
    */
   const startOf = (container: AnyContainer, isInit: boolean): ContainerStart | undefined => {
     const [latest] = instancesOf(observed, container.name);
@@ -237,7 +240,8 @@ export function planPod(input: PlanInput): PodPlan {
   const obsoleteSandboxIds = observed.sandboxes
     .filter(({ id, state }) => (finished || id !== sandbox?.id) && (state === "running" || hasRunning(observed, id)))
     .map(({ id }) => id);
-  // If a sandbox was removed manually, its containers keep running in an unreachable network namespace.
+  // Also stop the containers of a manually removed sandbox. They would otherwise keep running in an unreachable network
+  // namespace.
   const removedSandboxIds = observed.containers
     .filter(({ state, sandboxId }) => state === "running" && !observed.sandboxes.some(({ id }) => id === sandboxId))
     .map(({ sandboxId }) => sandboxId);
@@ -272,7 +276,7 @@ function asKilled(container: ObservedContainer): ObservedContainer {
   return container.state === "running" ? { ...container, state: "exited", exitCode: 137 } : container;
 }
 
-/** Whether this main container will not restart after its sandbox is gone, and so needs no new sandbox. */
+/** Whether this main container stays stopped after its sandbox is gone. Such a container needs no new sandbox. */
 function needsNoNewSandbox(pod: Observed<Pod>, container: AnyContainer, observed: PodObservation): boolean {
   const [latest] = instancesOf(observed, container.name);
   if (latest === undefined || latest.state === "created") return false;

@@ -1,6 +1,7 @@
 /**
  * The kubelet's admission checks. They apply to every pod, because a pod can bypass the scheduler by setting
- * `nodeName`. The first failed check is reported, with the same reason and message as in Kubernetes. Pure.
+ * `nodeName`. The first failed check is reported, with the same reason and message as in Kubernetes. This module does
+ * no I/O.
  */
 
 import { composeSettingsOf } from "../../additions/wherry_api/deploy/compose_settings.ts";
@@ -33,12 +34,12 @@ export interface AdmittedPod {
 export interface AdmissionInput {
   readonly pod: Observed<Pod>;
   readonly pressures: readonly PressureCondition[];
-  /** Undefined if the Node does not exist yet. The checks that need it are then skipped. */
+  /** Undefined if the Node does not exist yet. The checks that depend on the Node are then skipped. */
   readonly node: Observed<Node> | undefined;
   /** The other admitted pods on this node. */
   readonly otherPods: readonly AdmittedPod[];
   readonly allocatable: Allocatable;
-  /** Bytes by resource name. */
+  /** The node's huge page capacity in bytes, by resource name. */
   readonly hugePages?: ReadonlyMap<string, number>;
   /** The resources that device plugins provide. They are checked later, when the devices are assigned. */
   readonly pluginResources?: readonly string[];
@@ -52,6 +53,7 @@ export function admissionRejection(input: AdmissionInput): AdmissionRejection | 
   const { spec } = pod;
   if (isRejectedByPressure(pod, input.pressures))
     return { reason: "Evicted", message: `The node had condition: [${input.pressures.join(" ")}]. ` };
+  // A pod that was converted from a Docker Compose service may also set the sysctls that Docker allows.
   const sysctlProblem = forbiddenSysctl(spec, [
     ...input.allowedSysctls,
     ...(composeSettingsOf(pod) ? dockerSysctls : []),
@@ -88,8 +90,8 @@ function isRejectedByPressure(pod: Observed<Pod>, pressures: readonly PressureCo
 }
 
 /**
- * The capacity of a huge page size or an extended resource. As in Kubernetes, a resource that the Node does not list is
- * not checked.
+ * Returns the node's capacity for a huge page size or an extended resource, or undefined if the resource is not checked
+ * here. As in Kubernetes, an extended resource is not checked unless the Node lists it.
  */
 function capacityOf(name: string, { node, hugePages, pluginResources }: AdmissionInput): number | undefined {
   if (name.startsWith("hugepages-")) return hugePages?.get(name) ?? 0;

@@ -58,8 +58,8 @@ export class PodAdmitter {
   }
 
   /**
-   * Returns a rejection, or undefined if the pod is admitted. Throws if the API is unavailable, and the caller must
-   * then retry.
+   * Returns a rejection, or undefined if the pod is admitted. Throws if the API is unavailable. In that case the caller
+   * must retry.
    */
   admit(pod: Observed<Pod>): Promise<AdmissionRejection | undefined> {
     const result = this.#queue.then(() => this.#admit(pod));
@@ -72,7 +72,8 @@ export class PodAdmitter {
     const { uid } = pod.metadata;
     if (this.#options.isShuttingDown())
       return { reason: "NodeShutdown", message: "Pod was rejected as the node is shutting down." };
-    // Read the Node from the API, because the pod may select a label that a cache does not have yet.
+    // Read the Node from the API, not from a cache, because the pod's node selector may use a label that was just
+    // added.
     const node = await this.#node().catch((error: unknown) => {
       // A static pod must start even if the API is unavailable.
       if (isStaticPod(pod)) return undefined;

@@ -44,7 +44,10 @@ export interface PreparedVolumes {
 const encoder = new TextEncoder();
 
 const holdCheckTimeoutMs = 1000;
-/** The maximum staleness of volumes with content from the API, as in the Kubernetes kubelet. */
+/**
+ * The maximum interval between refreshes of API volumes, as in the Kubernetes kubelet. An API volume gets its content
+ * from the API, for example from a ConfigMap or a Secret.
+ */
 const refreshMs = 60_000;
 /**
  * Refreshes are aligned to this interval, so that the process wakes only once for all pods that are due at about the
@@ -52,7 +55,10 @@ const refreshMs = 60_000;
  */
 const refreshAlignmentMs = 10_000;
 
-/** All inputs that determine these volumes' contents. If they are unchanged, the files need no update. */
+/**
+ * Returns everything that determines the content of these volumes. While the result stays the same, the files need no
+ * update.
+ */
 function volumeInputs(
   { metadata, spec }: Observed<Pod>,
   podIp: string,
@@ -72,7 +78,7 @@ export class PodDirectory {
   readonly #certificates: CertificateSources;
   #prepared: Promise<PreparedVolumes> | undefined;
   #reloading: Promise<EnvironmentSources> | undefined;
-  /** True once the API has confirmed that no restore has put a hold on any of the pod's host paths. */
+  /** True once the API has confirmed that none of the pod's host paths is on hold. */
   #hasCheckedPathHolds = false;
   /** How many volumes are prepared. */
   #preparedCount = 0;
@@ -80,7 +86,9 @@ export class PodDirectory {
   #refreshDueMs = 0;
   /** The inputs from which the API volumes were last written. */
   #writtenInputs: readonly unknown[] = [];
-  /** The pod's labels and annotations at the last refresh, which downward API volumes contain. */
+  /**
+   * The pod's labels and annotations at the last refresh. They are tracked because downward API volumes expose them.
+   */
   #refreshedMetadata: DeepReadonly<ObjectMeta> | undefined;
 
   constructor(podContext: PodContext) {
@@ -89,7 +97,7 @@ export class PodDirectory {
     this.#certificates = new CertificateSources(podContext);
   }
 
-  /** Discards the prepared state, because a new sandbox has a new IP and must read the API objects again. */
+  /** Discards the prepared state. Call it for a new sandbox, which has a new IP and needs fresh API objects. */
   reset(): void {
     this.#prepared = undefined;
   }
@@ -114,8 +122,8 @@ export class PodDirectory {
     this.#scheduleRefresh(pod);
     this.#writtenInputs = [];
     await waitForPredecessors(this.#podContext, pod);
-    // Check for restore holds before setting up the volumes, because setup would create a missing host path as an empty
-    // directory.
+    // Check for holds before setting up the volumes, because setup would create a missing host path as an empty
+    // directory. The first check waits for the API. Later checks give up after a timeout.
     await (this.#hasCheckedPathHolds ? this.checkHolds(pod) : rejectHeldPaths(context.client, files, pod));
     this.#hasCheckedPathHolds = true;
     const certificates = await this.#certificates.prepare(pod);
@@ -187,8 +195,8 @@ export class PodDirectory {
   }
 
   /**
-   * Rewrites the volumes with content from the API if their inputs changed. A volume whose source is gone keeps its
-   * files.
+   * Rewrites the API volumes if their inputs have changed. If a volume's source object was deleted, the volume keeps
+   * its files.
    */
   async #update(pod: Observed<Pod>, podIp: string, objects: EnvironmentSources): Promise<void> {
     const { context, podDirectory } = this.#podContext;

@@ -37,8 +37,8 @@ function parseResolvConf(text: string): Resolver {
 }
 
 /**
- * The limits of libc resolvers. They ignore extra nameservers, and some abort the process if the search list is too
- * long.
+ * The limits of libc resolvers. Resolvers ignore extra nameservers, and some resolvers abort the process if the search
+ * list is too long.
  */
 const maxNameservers = 3;
 const maxSearches = 32;
@@ -131,12 +131,20 @@ export function hostsFile(
   ].join("");
 }
 
-/** Builds the extra /etc/hosts lines of a Compose service. They need no updates, because cluster IPs do not change. */
+/**
+ * Builds the extra /etc/hosts lines for a pod that was converted from a Docker Compose service. The lines never need
+ * updating, because cluster IPs do not change.
+ */
 export function composeHosts(
   pod: Observed<Pod>,
   { nodeIp, podIp }: { readonly nodeIp: string; readonly podIp: string },
   services: readonly Observed<Service>[],
 ): string {
+  // These settings list host names:
+  // - `nodeHosts` resolve to the node.
+  // - `ownHosts` resolve to the pod itself.
+  // - `otherHosts` map to fixed IPs.
+  // - `serviceHosts` are Service names, which resolve to their cluster IPs.
   const { nodeHosts = [], ownHosts = [], otherHosts = {}, serviceHosts = [] } = composeSettingsOf(pod) ?? {};
   const lines = [
     ...nodeHosts.map((name) => `${nodeIp}\t${name}\n`),

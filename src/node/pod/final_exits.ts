@@ -1,4 +1,7 @@
-/** Decides which containers of a Compose service have exited permanently, as Docker's restart policies define it. */
+/**
+ * Applies Docker's restart policies to pods that were converted from Docker Compose services. An exit is "final" if the
+ * container must not be restarted after it.
+ */
 
 import { composeSettingsOf } from "../../additions/wherry_api/deploy/compose_settings.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
@@ -25,6 +28,7 @@ export class FinalExits {
     const containers = observed.containers.map((container) => {
       const { id, name, state, exitCode, sandboxId, lost } = container;
       const policy = settings[name]?.staysExited;
+      // A `lost` container was removed while it was running, so its exit was never observed.
       if (policy === undefined || state !== "exited" || lost) return container;
       if (policy === "on-success" && exitCode !== 0) return container;
       const reported = pod.status.containerStatuses?.find((status) => status.name === name)?.state?.terminated;

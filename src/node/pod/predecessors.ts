@@ -1,7 +1,7 @@
 /**
- * Delays a Compose project's new pod while a terminating pod can still write to the same data. This matches Docker
- * Compose, which stops a service's old container before it starts the new one. A Kubernetes controller, by contrast,
- * replaces a deleted pod immediately.
+ * Delays a new pod while a terminating pod (its predecessor) can still write to the same data. This applies only to
+ * pods from a Docker Compose project, because Compose stops a service's old container before it starts the new
+ * container. A Kubernetes controller, by contrast, replaces a deleted pod immediately.
  */
 
 import { composeProjectLabel } from "../../additions/wherry_api/deploy/compose_label.ts";

@@ -3,7 +3,8 @@
  * restart. Pure.
  *
  * In this file, "applied" resources are the values last requested from Docker. The values that Docker reports are not
- * used: it drops a memory limit that the kernel cannot enforce, so the same resize would be retried forever.
+ * used, because Docker drops a memory limit that the kernel cannot enforce. The reported values would then never match
+ * the spec, and the resize would be retried forever.
  */
 
 import { ResourceRequirements } from "../../kinds/core/pod/container.ts";
@@ -21,7 +22,7 @@ import type { PodAllocation } from "./resource_allocations.ts";
 
 export type Resources = DeepReadonly<ResourceRequirements>;
 
-/** A container label that holds the resources that the container was created with. */
+/** The container label that records the container's resources at creation. */
 const resourcesLabelKey = "io.wherry.resources";
 
 export function resourcesLabel({ resources = {} }: AnyContainer): Readonly<Record<string, string>> {
@@ -43,13 +44,13 @@ export function resizeNeedsRestart({ resources, resizePolicy = [] }: AnyContaine
   );
 }
 
-/** The resources that the node allocates to a pod, which differ from its spec while a resize is pending. */
+/** The resources that the node allocates to a pod. They differ from the pod's spec while a resize is pending. */
 export interface ResourceGrant {
-  /** The pod with the resources that its containers are allocated. */
+  /** The pod, with the allocated resources in each container's spec. */
   readonly pod: Observed<Pod>;
   /**
-   * Set if the resize was not granted, because the node can never fit it (Infeasible) or cannot fit it now (Deferred).
-   * The containers then keep their current resources.
+   * Why the resize was not granted: it can never fit on this node (Infeasible), or it does not fit now (Deferred).
+   * While this field is set, the containers keep their current resources.
    */
   readonly pending?: { readonly reason: "Infeasible" | "Deferred"; readonly message: string };
 }
@@ -64,7 +65,7 @@ export interface NodeCapacity {
 
 /**
  * Decides whether a resize fits on the node. `applied` returns the resources of a container's newest instance, or
- * undefined if it has no instance yet. A new pod needs no check, because it has passed admission.
+ * undefined if the container has not been created yet. A new pod needs no check, because it has passed admission.
  */
 export function grantResources(
   pod: Observed<Pod>,
@@ -126,7 +127,7 @@ function resizeShortage(
     ["memory", "memoryBytes"],
   ] as const) {
     const [requested, used, capacity] = [desired[field], otherPodsAllocated[field], allocatable[field]];
-    // A pod keeps its existing allocation, even if other pods have overcommitted the node since.
+    // A request that does not exceed the pod's current allocation always fits, even if the node is now overcommitted.
     if (requested <= podAllocated[field] || requested <= capacity - used) continue;
     const amounts = `requested: ${requested}, used: ${used}, capacity: ${capacity}`;
     return { reason: "Deferred", message: `Node didn't have enough resource: ${name}, ${amounts}` };

@@ -1,6 +1,6 @@
 /**
- * Tracks the CPU and memory that are allocated to this node's pods. The remainder is available for in-place resizes of
- * running pods (KEP-1287).
+ * Tracks the CPU and memory that are allocated to this node's pods. The unallocated capacity is available for in-place
+ * resizes of running pods (KEP-1287).
  */
 
 export interface PodAllocation {

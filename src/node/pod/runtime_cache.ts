@@ -15,7 +15,7 @@ export interface RuntimeCacheOptions {
   readonly log: Log;
   /** Called when a sandbox or container of this pod has changed. */
   onPodChanged(podUid: string): void;
-  /** Called after the first list, and whenever the runtime becomes unreachable or reachable again. */
+  /** Called after the first list call, and whenever the runtime becomes unreachable or reachable again. */
   onReachabilityChanged(reachable: boolean, reason: string): void;
 }
 
@@ -26,7 +26,7 @@ interface Entry {
   readonly observation: { readonly sandboxes: ObservedSandbox[]; readonly containers: ObservedContainer[] };
 }
 
-/** The UIDs of the pods that a list covers. */
+/** The UIDs of the pods that a list call covers. */
 type Scope = Set<string> | "all";
 
 const emptyObservation: PodObservation = { sandboxes: [], containers: [] };
@@ -38,8 +38,8 @@ const pollMs = 30_000;
 const idleListIntervalMs = 120_000;
 const retryMs = 1000;
 /**
- * How long to delay the refresh after a start or removal event. The pod's worker usually caused the event and is about
- * to list anyway, which makes the refresh unnecessary.
+ * How long to delay the refresh after a start or removal event. Usually the pod's worker caused the event and is about
+ * to refresh the pod itself. The delayed refresh is then cancelled.
  */
 const eventRefreshDelayMs = 500;
 
@@ -55,7 +55,7 @@ export class RuntimeCache {
    */
   readonly #refreshTimers = new Map<string, Timer>();
   #reachable: boolean | undefined;
-  /** The time of the last list call if that call found no change, and otherwise undefined. */
+  /** The time of the last list call. Set only if that call covered all pods and found no change. */
   #lastUnchangedListMs: number | undefined;
 
   constructor(options: RuntimeCacheOptions) {
@@ -93,21 +93,21 @@ export class RuntimeCache {
   }
 
   /**
-   * Refreshes one pod, or all pods if `podUid` is absent. Resolves when the cache has the result of a list that began
-   * after this call. Throws RuntimeError if the list fails.
+   * Refreshes one pod, or all pods if `podUid` is absent. When the promise resolves, the cache reflects every change
+   * made before this call. Throws RuntimeError if listing fails.
    */
   refresh(podUid?: string): Promise<void> {
     if (!podUid) this.#nextScope = "all";
     else if (this.#nextScope !== "all") this.#nextScope.add(podUid);
     if (this.#nextList === undefined && this.#currentList === undefined) return this.#listNext();
-    // A list that is already in flight may have missed the caller's changes, so wait for the next list, which all
-    // waiting callers share.
+    // The list call in flight may have missed the caller's changes, so queue another call. All waiting callers share
+    // the queued call.
     this.#nextList ??= Promise.allSettled([this.#currentList]).then(() => this.#listNext());
     return this.#nextList;
   }
 
   #listNext(): Promise<void> {
-    // Anything may have changed while the runtime was unreachable.
+    // List all pods after the runtime was unreachable, because anything may have changed in the meantime.
     const scope = this.#reachable === true ? this.#nextScope : "all";
     this.#nextScope = new Set();
     this.#nextList = undefined;
@@ -189,7 +189,7 @@ export class RuntimeCache {
       try {
         await this.refresh(podUid);
       } catch {
-        // The runtime is unreachable. The next refresh or poll lists again.
+        // Give up, because the runtime is unreachable. The next refresh or poll will try again.
         return;
       }
       if (!this.#isRunning(id)) return;

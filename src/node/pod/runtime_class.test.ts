@@ -42,6 +42,7 @@ test("a pod waits until Docker has its runtime handler", async () => {
 test("a gVisor pod's network is reattached only when its container restarts", async () => {
   await node.createPod("p", { runtimeClassName: "runsc", containers: [web] });
   await node.until(() => node.isReady("p"), "a ready pod");
+  // Simulate gVisor, which removes the pod's IP from the network namespace and leaves only the loopback address.
   const fibTriePath = `/proc/${[...node.docker.sandboxes.values()][0]?.pid}/net/fib_trie`;
   await node.files.writeFile(fibTriePath, new TextEncoder().encode("|-- 127.0.0.1\n"), 0o444);
   const attach = spyOn(node.network, "attach");

@@ -32,9 +32,11 @@ export async function runtimeHandlerOf(podContext: PodContext, pod: Observed<Pod
 }
 
 /**
- * Checks whether the pod's IP is still in the pod's network namespace. A runtime with its own network stack, such as
- * gVisor, removes the IP from the namespace. Returns "present" if the IP is still there, "held" if a running container
- * has taken it, and "lost" if that container has exited.
+ * Checks whether the pod's IP is still in its network namespace. A runtime with its own network stack, such as gVisor,
+ * moves the IP into that stack when a container starts. Returns:
+ * - "present" if the IP is still in the namespace.
+ * - "held" if a running container has taken the IP.
+ * - "lost" if a container took the IP and has since exited.
  */
 export async function addressState(
   podContext: PodContext,

@@ -86,8 +86,8 @@ export class PodSandboxes {
       const { containers } = this.#podContext.observation();
       const hasRun = containers.some((one) => one.sandboxId === sandboxId && one.state !== "created");
       if (!hasRun) await Promise.race([policiesEnforced, rejectsOnTermination]);
-      // Do not reattach while a runtime with its own network stack, such as gVisor, is using the veth, because
-      // reattaching would replace the veth.
+      // Do not reattach while a runtime with its own network stack, such as gVisor, holds the pod's IP. Reattaching
+      // would replace the veth that the runtime is using.
       const sandbox = this.#podContext.observation().sandboxes.find(({ id }) => id === sandboxId);
       if ((await addressState(this.#podContext, sandbox)) !== "held")
         await context.podNetwork.attach(identity.uid, pid, address);

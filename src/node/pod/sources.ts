@@ -1,4 +1,7 @@
-/** Reads, on demand, the API objects that a pod's environment and volumes refer to. */
+/**
+ * Reads a pod's "sources" on demand. These are the API objects that supply its environment variables and volume
+ * content.
+ */
 import type { Client } from "../../client/client.ts";
 import { type ConfigMap, configMapKind } from "../../kinds/core/config_map.ts";
 import type { Pod } from "../../kinds/core/pod.ts";

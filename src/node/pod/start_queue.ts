@@ -3,14 +3,15 @@
  * concurrent starts would share the CPU, and no pod would be ready until nearly all were. With a queue, the first pods
  * are ready immediately, and the last pod is ready no later than without the queue.
  *
- * A step that hangs, for example on an NFS mount, must not block other pods, so it loses its slot after a timeout. The
+ * A start consists of several steps, such as creating the sandbox. Each running step occupies one slot. A step can
+ * hang, for example on an NFS mount. It then loses its slot after a timeout, so that it does not block other pods. The
  * timeout scales with the duration of recent steps. With a fixed timeout, an overloaded host would be given more and
  * more steps, until all of them timed out and no pod started.
  */
 import type { Clock, Timer } from "../../env/clock.ts";
 
 const minSlotMs = 10_000;
-/** A step is considered hung when it has taken this many times as long as the slowest recent one. */
+/** A step counts as hung once it has run for this multiple of the slowest recent step's duration. */
 const hungFactor = 4;
 /** The number of recent steps whose duration is tracked. Starting two pods takes about this many steps. */
 const recentSteps = 8;
@@ -36,7 +37,7 @@ export class StartQueue {
     this.#slotCount = concurrency;
   }
 
-  /** Returns a pod's position in the queue, which applies to all of its steps. */
+  /** Returns the next position in the queue. A pod uses the same ticket for all of its steps. */
   newTicket(): number {
     return ++this.#lastTicket;
   }

@@ -45,7 +45,7 @@ export interface StatusInput extends Omit<PlanInput, "backOffMs"> {
   };
   readonly podIp: string | undefined;
   readonly nodeIp: string;
-  /** True if the pod is terminating or has terminated, so no container restarts. */
+  /** True if the pod is terminating or has terminated. Its containers are then not restarted. */
   readonly isTerminating: boolean;
   readonly failure?: PodFailure;
 }
@@ -66,6 +66,7 @@ const containerId = (container: ObservedContainer) => `docker://${container.id}`
 
 function terminatedStateOf(container: ObservedContainer, message: string | undefined): ContainerState {
   const code = container.exitCode ?? 0;
+  // A `lost` container was removed while it was running, so its exit was never observed.
   const reason = container.lost
     ? lostReason
     : container.error
@@ -170,8 +171,8 @@ function containerStatus(input: StatusInput, container: AnyContainer, isInit: bo
         message: `back-off ${delay} restarting failed container=${containerRef}`,
       });
     }
-    // If the restart policy forbids this restart, the kubelet killed the container to replace it. Report it as waiting,
-    // because the API does not allow a terminated container to restart against its policy.
+    // The kubelet can kill a container in order to restart it, even if the restart policy forbids restarts. Report such
+    // a container as waiting. If it were reported as terminated, the API server would reject its later restart.
     const isFinalByPolicy = !shouldRestart(pod, container, isInit, { ...latest, replaced: false });
     if (willRestart && isFinalByPolicy) return waitingStatus({ reason: "ContainerCreating" });
     return { ...base, ready: isCompletedInit, started: false, state: terminatedState, ...lastStateOf(previous) };
@@ -219,7 +220,10 @@ function isResizing({ pod, observed, appliedResources }: StatusInput): boolean {
   });
 }
 
-/** The status of a pod that admission rejected. It has a reason and a message, but no container statuses. */
+/**
+ * Returns the status for a pod that failed admission, or undefined for any other pod. The status has a reason and a
+ * message, but no container statuses.
+ */
 function rejectedStatus({ pod, observed, failure, nowMs }: StatusInput): PodStatus | undefined {
   const { phase, reason, message, startTime, qosClass, containerStatuses, conditions } = pod.status;
   const wasRejected = phase === "Failed" && containerStatuses === undefined && observed.sandboxes.length === 0;
@@ -321,6 +325,7 @@ export function podStatus(input: StatusInput): PodStatus {
   } else setCondition("Ready", containersReady, ...readyReason);
   setCondition("ContainersReady", containersReady, ...readyReason);
   setCondition("PodScheduled", true);
+  // For a pod from a Docker Compose service, a custom condition lists the ports that the image declares with EXPOSE.
   const imagePorts = imagePortsMessage(pod, observed.containers);
   if (imagePorts !== undefined) setCondition(imagePortsCondition, true, "Exposed", imagePorts);
   if (input.failure?.isDisruption)

@@ -15,12 +15,12 @@ import { statusPatch } from "./status.ts";
 const firstDelayMs = 250;
 const maxDelayMs = 10_000;
 
-/** Publishes one pod's status for its worker, and tracks the pod's latest state. */
+/** Publishes one pod's status on behalf of the pod worker, and tracks the pod's latest state. */
 export interface PodStatusReporter {
   /** The latest known state of the pod. */
   readonly pod: Observed<Pod>;
   observe(pod: Observed<Pod>): void;
-  /** Schedules a write. `status` is called at the time of the write, and must return the current status. */
+  /** Schedules a write. `getStatus` is called at the time of the write, and must return the current status. */
   write(status: () => PodStatus, signal: AbortSignal): void;
   /** Resolves when all scheduled writes have completed or were abandoned. */
   flushed(): Promise<void>;
@@ -92,7 +92,7 @@ export class PodStatusWriter implements PodStatusReporter {
         this.observe(written);
         delayMs = firstDelayMs;
       } catch (error) {
-        // The pod was deleted or replaced, which the informer will also report.
+        // Give up, because the pod was deleted or replaced. The informer reports that change separately.
         if (isNotFound(error) || isConflict(error)) {
           this.#pendingStatus = undefined;
           return;

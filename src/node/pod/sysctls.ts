@@ -21,15 +21,15 @@ const safeSysctls: ReadonlySet<string> = new Set([
 ]);
 
 /**
- * The patterns of all namespaced sysctls. They are allowed for Compose services, because Docker allows them. This does
- * not weaken Pod Security. The baseline level still rejects unsafe sysctls. Where that level is not enforced, a pod can
- * be privileged anyway.
+ * Patterns that match all namespaced sysctls. Pods of Docker Compose services may set these sysctls, because Docker
+ * allows them. This does not weaken Pod Security: the baseline level still rejects unsafe sysctls, and without that
+ * level a pod could be privileged anyway.
  */
 export const dockerSysctls = ["net.*", "kernel.shm*", "kernel.msg*", "kernel.sem", "fs.mqueue.*"];
 
 /**
- * Returns the error message for the first forbidden sysctl. `allowedUnsafeSysctls` lists further names, in which a
- * trailing "*" matches a prefix.
+ * Returns the error message for the pod's first forbidden sysctl, if any. `allowedUnsafeSysctls` are allowed in
+ * addition to the safe sysctls. Each entry is a name, or a prefix followed by "*".
  */
 export function forbiddenSysctl(
   spec: DeepReadonly<PodSpec>,

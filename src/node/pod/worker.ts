@@ -39,9 +39,8 @@ import { containerSpec, PodContext, type WorkerContext } from "./worker_context.
 const firstRetryMs = 1000;
 const maxRetryMs = 30_000;
 /**
- * The grace period after a forced deletion, where the pod object disappears while the pod is running. The value matches
- * Kubernetes. The grace period in the last known pod object cannot be used, because that object predates the forced
- * deletion.
+ * The grace period if a running pod is force-deleted. The value matches Kubernetes. The kubelet only sees the pod
+ * disappear from the API, so its last copy of the pod still has the grace period from before the forced deletion.
  */
 const forcedGraceSeconds = 2;
 
@@ -63,7 +62,9 @@ export class PodWorker {
   #lastKilledId: string | undefined;
   /** When the current grace period expires, on the monotonic clock. */
   #graceDeadlineMs = 0;
-  /** Publishes readiness changes during termination, when no new sync begins. */
+  /**
+   * Publishes readiness changes while the containers are being stopped, because no new sync can run during that time.
+   */
   #reportWhileTerminating: () => void = () => {};
   #failure: PodFailure | undefined;
   /** True once the pod has been through admission. */
@@ -71,7 +72,8 @@ export class PodWorker {
   #done = false;
   #dirty = true;
   /**
-   * True if the next sync must skip the back-off, because the spec has changed or the cause of the failure may be gone.
+   * True if the next sync must run without waiting for the back-off. Set after a change that may let a failed sync
+   * succeed, such as a new spec.
    */
   #shouldSkipBackOff = false;
   /**
@@ -183,8 +185,8 @@ export class PodWorker {
   }
 
   /**
-   * Shortens a termination that is in progress. If the new grace period expires before the current one, stops the
-   * containers that are being terminated all at once, without hooks. Otherwise, does nothing.
+   * Shortens a termination that is in progress, if the new grace period expires before the current one. All terminating
+   * containers are then stopped in parallel with the new grace period, without running their hooks.
    */
   #shortenGracePeriod(graceSeconds: number): void {
     const deadlineMs = this.#deadlineAfter(graceSeconds);
@@ -215,7 +217,7 @@ export class PodWorker {
         failures = 0;
       } catch (error) {
         if (signal.aborted) break;
-        // The failed sync may have started or removed containers without listing them.
+        // Refresh the cached container list, because the failed sync may have started or removed containers.
         this.#relist().catch(() => undefined);
         retryMs = backoffDelayMs(failures++, firstRetryMs, maxRetryMs);
         this.#podContext.log.warn("cannot sync a pod; retrying", {
@@ -256,6 +258,7 @@ export class PodWorker {
     });
   }
 
+  /** Runs one sync. Returns the delay until the next sync is due, if any. */
   async #sync(signal: AbortSignal): Promise<number | undefined> {
     this.#volumeRefreshDelayMs = undefined;
     const pod = this.pod;
@@ -309,6 +312,7 @@ export class PodWorker {
       this.#prober.stop();
       await this.#sandboxes.stop(plan.stopSandboxes);
     }
+    // `plan.discard` lists containers that never ran and whose sandbox is gone.
     for (const id of plan.discard) await this.#context.runtime.removeContainer(id);
     // Remove old sandboxes before creating another, so that repeated failures do not accumulate sandboxes and IPs.
     for (const id of plan.removeSandboxes) await this.#context.runtime.removePodSandbox(id);
@@ -404,7 +408,8 @@ export class PodWorker {
   }
 
   /**
-   * Records the pod's allocation. If its resize is deferred, also registers to be woken when resources are released.
+   * Records the pod's resource allocation. If a resize is deferred for lack of resources, also arranges a new sync for
+   * when resources are freed.
    */
   #allocate({ pod, pending }: ResourceGrant): Observed<Pod> {
     const { allocations } = this.#context;
@@ -502,8 +507,8 @@ export class PodWorker {
       this.#containerStarter.prepare(pod, start, targetSandboxId, address, sandboxReady),
     );
     const outcomes = await Promise.all([sandboxReady, ...preparations]).catch(async (error: unknown) => {
-      // Wait for the pending creations and stop the new sandbox, so that they do not conflict with the next sync's
-      // sandbox.
+      // Wait until no container is still being created, then stop the new sandbox. Otherwise these leftovers could
+      // conflict with the sandbox that the next sync creates.
       await Promise.allSettled(preparations);
       if (plan.createSandbox !== undefined) await runtime.stopPodSandbox(targetSandboxId).catch(() => undefined);
       throw error;

@@ -54,8 +54,11 @@ export interface WorkerContext extends SourcesOptions {
   readonly devices: NodeDevices;
   readonly meters: KubeletMeters;
   readonly probeEffects: ProbeEffects;
+  /** Returns when the pod was last frozen. A pod is frozen if this node's lease on one of its volumes expires. */
   readonly lastFrozenMs?: ((podUid: string) => number | undefined) | undefined;
+  /** Delays a pod's termination until Services have stopped sending it new connections. */
   readonly endpointGate: EndpointGate;
+  /** Delays a pod's network setup until its NetworkPolicies are enforced. */
   readonly policies: PolicyGate;
   readonly events: EventRecorder;
   readonly clock: Clock;
@@ -64,6 +67,7 @@ export interface WorkerContext extends SourcesOptions {
   readonly allocations: ResourceAllocations;
   readonly settings: NodeSettings;
   readonly startQueue: StartQueue;
+  /** Delays the start of a one-off container until its client has attached. */
   readonly attachGate: AttachGate;
   readonly dns: DnsSettings;
   /** Reads the node's current resolv.conf, with nameservers that pods can reach. */
@@ -81,14 +85,16 @@ export class PodContext {
   readonly context: WorkerContext;
   readonly identity: PodIdentity;
   readonly log: Log;
-  /** Undefined for an orphan, which has no pod object. */
+  /** Undefined for an orphan: a pod that still has containers, but no longer exists in the API. */
   readonly statusReporter: PodStatusReporter | undefined;
   /** Rejects when the pod begins to terminate. Start steps race against this promise so that they can be cancelled. */
   readonly rejectsOnTermination: Promise<never>;
   /** The IDs of the containers that were killed in order to be restarted. */
   readonly #idsToRestart = new Set<string>();
+  /** Tracks the Compose containers that have exited permanently and must not be restarted. */
   readonly #finalExits = new FinalExits();
   readonly #terminationController = new AbortController();
+  /** The pod's position in the node's start queue. */
   readonly #startQueueTicket: number;
 
   /** For a static pod, `reporter` replaces the default status writer. */
@@ -135,16 +141,19 @@ export class PodContext {
     return this.context.startQueue.run(this.#startQueueTicket, step);
   }
 
-  /** The pod's directory. */
   get podDirectory(): string {
     return `${this.context.kubeletRoot.podsDir}/${this.identity.uid}`;
   }
 
-  /** The pod's sandboxes and containers in the runtime, plus the removed containers that its status still lists. */
+  /**
+   * Returns the pod's sandboxes and containers. Includes containers that are gone from the runtime but are still listed
+   * in the pod's status.
+   */
   observation(): PodObservation {
     const listed = this.context.runtimeCache.forPod(this.identity.uid);
     const observed = this.pod ? this.#finalExits.mark(this.pod, withRemovedContainers(this.pod, listed)) : listed;
     if (this.#idsToRestart.size === 0) return observed;
+    // `replaced` means that the container must be restarted, regardless of the restart policy.
     const markIfReplaced = (container: ObservedContainer) =>
       this.#idsToRestart.has(container.id) ? { ...container, replaced: true } : container;
     return { ...observed, containers: observed.containers.map(markIfReplaced) };

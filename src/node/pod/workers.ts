@@ -29,7 +29,7 @@ export class PodWorkers {
   readonly #staticPods: StaticPods;
   readonly #workers = new Map<string, PodWorker>();
   readonly #runningLoops = new Set<Promise<void>>();
-  /** True once workers may start. The containers must have been listed first, so that none is created twice. */
+  /** Stays false until the existing containers have been listed, so that workers do not create duplicates. */
   #canStartWorkers = false;
   #signal: AbortSignal = AbortSignal.abort();
 
@@ -84,14 +84,15 @@ export class PodWorkers {
         await this.#context.runtimeCache.refresh();
         break;
       } catch {
-        // The availability callback reports the error, and the node is not ready meanwhile.
+        // Just retry. A runtime outage is reported elsewhere, and makes the node NotReady.
         await sleep(this.#context.clock, listRetryMs, signal);
       }
     }
     await rootDirectoryReady;
     await this.#context.devices.loaded;
     const synced = Promise.race([this.#informer.synced.then(() => true), aborted(signal).then(() => false)]);
-    // Static pods restore their status from their mirror pods, but must also start without the API.
+    // Wait for the pod list, because static pods restore their status from their mirror pods. The wait is short,
+    // because static pods must start even if the API is down.
     await Promise.race([synced, sleep(this.#context.clock, mirrorPodTimeoutMs, signal)]);
     const staticPodsLoop = this.#staticPods.run(signal);
     this.#runningLoops.add(staticPodsLoop);

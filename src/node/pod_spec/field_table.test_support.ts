@@ -9,8 +9,8 @@ export type Settings = Readonly<Record<string, Json>>;
 
 export type Handling =
   /**
-   * The kubelet implements this leaf: adding `value` to a pod with the `base` settings changes the kubelet's behaviour,
-   * and the container still starts.
+   * The kubelet implements this leaf. The test runs a pod with the `base` settings twice, with and without `value`. The
+   * kubelet must behave differently with `value`, and the container must still start.
    */
   | { readonly kind: "implemented"; readonly path: string; readonly value: Json; readonly base: Settings }
   /** The field and its subfields are unsupported: the container does not start, and an event matches `reason`. */
@@ -22,8 +22,8 @@ export type Handling =
       readonly base: Settings;
     }
   /**
-   * Another component handles the field. `sources` lists the files or directories in src/ that must mention each of its
-   * leaves, or only the field itself if `whole` is true.
+   * Another component handles the field. `sources` lists that component's files or directories in src/. The test
+   * searches them for the name of each leaf, or only for the field's own name if `skipLeaves` is true.
    */
   | { readonly kind: "elsewhere"; readonly path: string; readonly sources: readonly string[]; readonly whole: boolean }
   /** A Windows-only field, which by Kubernetes' definition has no effect on Linux. */

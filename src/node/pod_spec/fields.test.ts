@@ -13,7 +13,7 @@ import { type PodRun, runPod } from "./pod_run.test_support.ts";
 function leavesOf(type: Type, path: readonly string[] = []): string[] {
   if (type.type === "list") return leavesOf(type.item, path);
   if (type.type !== "message") return [path.join(".")];
-  // The API server drops a field whose feature gate is off, with a warning.
+  // Skip fields whose feature gate is off, because the API server drops them with a warning.
   const enabledFields = Object.entries(type.fields).filter(([, { options }]) => options.disabledGate === undefined);
   return enabledFields.flatMap(([name, field]) => leavesOf(fieldType(field), [...path, name]));
 }
@@ -67,8 +67,8 @@ function sourceText(source: string): string {
 }
 
 /**
- * Returns true if the path can be skipped to save time. Init and ephemeral containers share their code with regular
- * containers, so only the first leaf of each of their fields is tested. Set `ALL_POD_FIELDS=1` to test every leaf.
+ * Returns true if the path can be skipped to save time. Init and ephemeral containers use the same code as regular
+ * containers, so one subfield is enough to test each of their fields. Set `ALL_POD_FIELDS=1` to test all subfields.
  */
 function isRepetition(path: string, seen: Set<string>): boolean {
   const field = /^(init|ephemeral)Containers\.\w+/.exec(path)?.[0];

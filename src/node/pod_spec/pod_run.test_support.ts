@@ -42,7 +42,10 @@ async function createFixtures({ client, clock, files, docker }: NodeInTest): Pro
   docker.accounts = { passwd: "root:x:0:0::/:/bin/sh\n", group: "root:x:0:\nwheel:x:10:root\n" };
 }
 
-/** The Docker request bodies for the configs. Labels are omitted, because they have no effect. */
+/**
+ * Builds the Docker request bodies for the sandbox and containers. Labels are omitted, because they do not affect how a
+ * container runs.
+ */
 function dockerRequests(sandbox: SandboxConfig | undefined, containers: readonly ContainerConfig[]): unknown[] {
   if (sandbox === undefined) return [];
   const bodies = containers.map((config) =>

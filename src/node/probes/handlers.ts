@@ -12,7 +12,7 @@ import { healthMethod, healthRequest, healthStatus } from "./grpc_health.ts";
 export type AnyProbe = DeepReadonly<Probe>;
 export type AnyHandler = DeepReadonly<LifecycleHandler>;
 
-/** Tracks the containers that a backup or a snapshot pauses briefly. */
+/** Tracks the containers that are briefly paused for a backup or a snapshot. */
 export interface PausedContainers {
   /** Returns a promise that resolves when the container is unpaused, or undefined if it is not paused. */
   untilUnpaused(containerId: string): Promise<void> | undefined;

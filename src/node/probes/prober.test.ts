@@ -5,6 +5,7 @@ import { simulate } from "../../sim/simulation.ts";
 import type { ObservedContainer } from "../container/runtime.ts";
 import { Prober } from "./prober.ts";
 
+// A pod is frozen (paused) if the node's lease on one of its volumes expires, and thawed when it may run again.
 test("a frozen container is not ready, and can fail its liveness probe only after it is thawed", async () => {
   await simulate(1, async ({ clock, random }) => {
     let responds = true;

@@ -1,4 +1,4 @@
-/** Probes one pod's running containers. Each probe has a loop, and the pod worker reads the results. */
+/** Probes one pod's running containers. Each probe runs in its own loop, and the pod worker reads the results. */
 
 import { sleep } from "../../env/clock.ts";
 import { withImageProbes } from "../container/compose.ts";
@@ -17,8 +17,8 @@ import {
 export interface ProberOptions {
   readonly effects: ProbeEffects;
   /**
-   * Returns the last monotonic time at which the pod was frozen, or the current time if it is frozen now. Volume
-   * fencing freezes a pod when this node's lease on one of the pod's volumes has expired.
+   * Returns the last monotonic time at which the pod was frozen, or the current time if it is frozen now. Wherry
+   * freezes (pauses) a pod if this node's lease on one of the pod's volumes expires.
    */
   lastFrozenMs?(): number | undefined;
   /** Called after every probe attempt. */
@@ -56,6 +56,7 @@ export class Prober {
   }
 
   state(container: ObservedContainer, declaredSpec: AnyContainer): ProbeState {
+    // Add the probes that come from the image's HEALTHCHECK.
     const spec = withImageProbes(declaredSpec, container);
     if (!spec.startupProbe && !spec.readinessProbe && !spec.livenessProbe) return stateWithoutProbes;
     const probed = this.#probedContainers.get(container.id);

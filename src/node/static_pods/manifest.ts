@@ -14,8 +14,8 @@ import { yamlDocuments } from "../../lib/yaml/documents.ts";
 const hashAnnotation = "kubernetes.io/config.hash";
 
 /**
- * Returns true if the pod's config.hash annotation equals its UID. A pod from the API cannot fake this, because a
- * client cannot choose the UID.
+ * Recognizes a static pod by its config.hash annotation, which equals the pod's UID. A pod from the API cannot fake
+ * this, because a client cannot choose the UID.
  */
 export function isStaticPod({ metadata }: Observed<Pod>): boolean {
   return metadata.annotations?.[hashAnnotation] === metadata.uid;
@@ -75,7 +75,7 @@ function staticPod(value: unknown, origin: string, nodeName: string, nowMs: numb
     ...validateMetadata(podKind, { ...metadata, name, namespace }),
     ...(podKind.validate?.({ ...pod, spec }, { nowMs }) ?? []),
   ];
-  // Ignore errors from recently added validation rules, so that an upgrade does not stop a pod that was running.
+  // Ignore errors from "ratcheted" (recently added) validation rules, so that an upgrade does not stop a running pod.
   const [error] = withoutRatcheted(errors);
   if (error !== undefined) throw new Error(`${error.field}: ${error.message}`);
   const { secrets, configMaps, claims } = podReferences(spec, name);

@@ -45,8 +45,8 @@ export class MirrorPod implements PodStatusReporter {
   readonly #options: MirrorOptions;
   #pod: Observed<Pod>;
   /**
-   * The last known mirror pod. It is cached instead of fetched, because the API responds with Forbidden if a node
-   * requests a pod that does not exist.
+   * The last known mirror pod. It is cached because fetching it is ambiguous: for a pod that does not exist, a node
+   * gets Forbidden instead of NotFound.
    */
   #mirror: Observed<Pod> | undefined;
   #needsSync = false;
@@ -54,7 +54,7 @@ export class MirrorPod implements PodStatusReporter {
   #writing: Promise<void> | undefined;
   #signal: AbortSignal | undefined;
 
-  /** `mirror` is the existing pod with that name in the API, if there is one. */
+  /** `pod` is the static pod. `mirror` is the pod with the same name in the API, if there is one. */
   constructor(options: MirrorOptions, pod: Observed<Pod>, mirror: Observed<Pod> | undefined) {
     this.#options = options;
     this.#pod = pod;
@@ -65,7 +65,7 @@ export class MirrorPod implements PodStatusReporter {
     return this.#pod;
   }
 
-  /** Updates the pod's metadata, which is how a static pod is marked for deletion. The local status is preserved. */
+  /** Replaces the static pod, but keeps its local status. This is used to set the pod's deletionTimestamp. */
   observe(pod: Observed<Pod>): void {
     this.#pod = { ...pod, status: this.#pod.status };
   }
@@ -104,7 +104,7 @@ export class MirrorPod implements PodStatusReporter {
   /** Resolves immediately, because a static pod never waits for the API. */
   async flushed(): Promise<void> {}
 
-  /** Deletes the mirror pod. If that fails, it is deleted later as an orphan. */
+  /** Deletes the mirror pod. If the request fails, static_pods.ts deletes the leftover mirror pod later. */
   async deletePod(): Promise<void> {
     this.#isDeleted = true;
     await this.#writing;

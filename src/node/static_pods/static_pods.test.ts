@@ -6,6 +6,7 @@ import { readManifest } from "./manifest.ts";
 const manifest = (name: string, image = "nginx", extraYaml = "") =>
   `apiVersion: v1\nkind: Pod\nmetadata:\n  name: ${name}\nspec:\n  containers:\n  - name: ${name}\n    image: ${image}\n${extraYaml}`;
 
+/** The node is named "boat", so a static pod "web" gets the name "web-boat". */
 let node: NodeInTest;
 afterEach(() => node.stop());
 

@@ -28,7 +28,7 @@ export interface StaticPodsOptions {
   readonly clock: Clock;
   readonly log: Log;
   readonly nodeName: string;
-  /** If undefined, there are no static pods, and leftover mirror pods are deleted. */
+  /** The manifest directory. If it is undefined, no static pods run, and leftover mirror pods are deleted. */
   readonly directory: string | undefined;
   /**
    * Starts a pod's worker. `done` resolves to true when the pod is cleaned up, or to false if the kubelet stops first.

@@ -9,6 +9,10 @@ const adminTaint: DeclaredTaint = { key: "quarantine", effect: "NoSchedule" };
 const noFlags = { labels: {}, taints: [] };
 const nodeWithAdminMetadata: Node = { metadata: { labels: { rack: "1" } }, spec: { taints: [adminTaint] } };
 
+/**
+ * "Declared" labels and taints come from --node-label and --node-taint. The last argument of `declaredMetadata` is true
+ * for a server (control-plane node), and false for an agent (worker node).
+ */
 function applyDeclared(...args: Parameters<typeof declaredMetadata>): Node {
   const { labels, annotations, taints } = declaredMetadata(...args);
   return { metadata: { labels, annotations }, spec: { taints } };

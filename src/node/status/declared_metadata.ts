@@ -1,7 +1,7 @@
 /**
  * Computes a Node's labels and taints from `--node-label` and `--node-taint`. A label or taint that comes from a flag
- * is called "declared", and is recorded in an annotation. This allows removing it when its flag is dropped, while
- * keeping the labels and taints that an administrator set. Does no I/O.
+ * is called "declared", and is recorded in an annotation. If a flag is dropped later, the annotation shows what to
+ * remove. Labels and taints that an administrator set are kept. Does no I/O.
  */
 
 import {

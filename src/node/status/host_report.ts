@@ -12,7 +12,7 @@ interface ListeningPort {
 }
 
 export interface HostReportOptions {
-  /** A client that may update this node's Node. */
+  /** A client that is allowed to update this host's Node object. */
   readonly client: Client;
   readonly listeningPorts: () => Promise<readonly ListeningPort[]>;
   /** The host's networks, such as "192.0.2.0/24", sorted. */
@@ -35,8 +35,8 @@ const retryMs = 1000;
 /** How long a closed port stays in the report, so that it is still reserved when a restarting service listens again. */
 const retentionMs = 60_000;
 /**
- * How long previously reported ports are kept after startup, because after a reboot a service may start later than this
- * process.
+ * How long to keep the ports from the previous run's report. After a reboot, a service such as sshd may start later
+ * than this process.
  */
 const startupRetentionMs = 300_000;
 

@@ -21,7 +21,9 @@ import { networkProblemType, nodeLabels, nodeStatus, statusesDiffer } from "./no
 
 export interface RegistrationOptions {
   readonly client: Client;
-  /** Set only on a server node: an admin client, which is allowed to set the Node's role and any label or taint. */
+  /**
+   * An admin client, which may set the Node's role and any label or taint. Set only on a server (control-plane node).
+   */
   readonly serverClient: Client | undefined;
   readonly events: EventRecorder;
   readonly runtime: ContainerRuntime;
@@ -38,7 +40,7 @@ export interface RegistrationOptions {
   /** Network problems that do not make the node NotReady. */
   networkProblems(): readonly string[];
   readonly settings: NodeSettings;
-  /** The device plugins' counts, given the Node's current capacity. */
+  /** Returns the number of devices for each device plugin resource. `capacity` is the Node's current capacity. */
   devices?(capacity: Readonly<Record<string, string>>): Promise<DeviceCounts>;
   /** The node's current pressure conditions. */
   pressures(): readonly PressureCondition[];
@@ -73,9 +75,12 @@ export class NodeRegistration {
   #runtimeVersion: RuntimeVersion | undefined;
   #wake: () => void = () => undefined;
   #dirty = false;
-  /** The UID of the Node to which this process has applied its labels and taints. */
+  /**
+   * The Node's UID when --node-label and --node-taint were last applied. A re-created Node has a new UID, so the flags
+   * are applied again.
+   */
   #declaredMetadataNodeUid: string | undefined;
-  /** The last message about a change of Docker's image store that was reported as an event. */
+  /** The message of the last ImageStoreChanged event, so that the event is not repeated. */
   #reportedStoreSwitch: string | undefined;
   /** Whether the node was cordoned at the last check. */
   #cordoned: boolean | undefined;
@@ -154,6 +159,7 @@ export class NodeRegistration {
     const problem = networkProblemOf(node);
     if (problem !== undefined && problem !== (previousNode && networkProblemOf(previousNode)))
       this.#options.events.report(node, "Warning", networkProblemType, problem);
+    // `storeSwitch` is a message that is set if Docker has switched between its classic and containerd image stores.
     const storeSwitch = this.#runtimeVersion?.storeSwitch;
     if (storeSwitch !== undefined && storeSwitch !== this.#reportedStoreSwitch) {
       this.#options.events.report(node, "Warning", "ImageStoreChanged", storeSwitch);
@@ -167,8 +173,8 @@ export class NodeRegistration {
   async #reportOnce(force: boolean): Promise<ReportResult> {
     const { client, runtime, clock, hostInfo, nodeIp, nodeName, kubeletPort, kubeletVersion, podCidr } = this.#options;
     const problems = [...this.#options.problems()];
-    // Refresh the runtime's information with each periodic report, because reloading Docker's configuration can add
-    // runtimes.
+    // Query the runtime again with each forced (periodic) report, because reloading Docker's configuration can add
+    // runtime handlers.
     if (force && problems.length === 0 && this.#runtimeVersion !== undefined)
       this.#runtimeVersion = await runtime.version().catch(() => this.#runtimeVersion);
     if (problems.length === 0 && this.#runtimeVersion === undefined) {

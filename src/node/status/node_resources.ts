@@ -5,7 +5,7 @@ import { canonicalQuantity, formatQuantity, quantityOf } from "../../kinds/machi
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import type { HostInfo } from "../host.ts";
 
-/** Device counts by the name of a device plugin's resource. */
+/** The number of devices for each device plugin resource, keyed by resource name. */
 export type DeviceCounts = ReadonlyMap<string, { readonly all: number; readonly healthy: number }>;
 
 type Amounts = Readonly<Record<string, string>>;
@@ -27,8 +27,8 @@ export function withExtendedResources(
   devices: DeviceCounts,
   old: DeepReadonly<NodeStatus>,
 ): { capacity: Amounts; allocatable: Amounts } {
-  // Reset extended resources if the Node now runs on a different host, for example after a backup was restored there,
-  // because its hardware may differ.
+  // Reset extended resources if the Node has moved to another host, whose hardware may differ. For example, a backup
+  // may have been restored on a new host.
   const isOtherHost = Boolean(old.nodeInfo?.machineID) && old.nodeInfo?.machineID !== hostInfo.machineId;
   const isStale = (name: string) => name.startsWith("hugepages-") || (isOtherHost && isExtendedResource(name));
   const common = Object.fromEntries([

@@ -1,4 +1,4 @@
-/** Computes the Node's status. Pure. The messages match Kubernetes'. */
+/** Computes the Node's status, without any I/O. The messages are the same as in Kubernetes. */
 
 import { rfc3339 } from "../../env/clock.ts";
 import type { NodeCondition, NodeStatus } from "../../kinds/core/node.ts";
@@ -65,8 +65,8 @@ export function allocatableOf(hostInfo: HostInfo, { eviction, reserved, maxPods 
 }
 
 /**
- * Formats bytes, rounded down to KiB, in the API's canonical form (8Gi instead of 8388608Ki). With any other form,
- * every status comparison would find a difference.
+ * Formats bytes, rounded down to KiB, in the API's canonical form (8Gi instead of 8388608Ki). The API stores that form,
+ * so any other form would always look like a change.
  */
 const kibibytes = (bytes: number) => canonicalQuantity(`${Math.floor(bytes / 1024)}Ki`);
 

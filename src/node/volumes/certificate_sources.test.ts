@@ -53,7 +53,9 @@ const createBundle = (name: string, trustBundle: string, labels = { live: "yes" 
     node.client.create(clusterTrustBundleKind, { metadata: { name, labels }, spec: { signerName, trustBundle } }),
   );
 
-/** Approves or rejects the next pending PodCertificateRequest, and returns the key that it contains. */
+/**
+ * Acts as the signer: sets the condition `type` on the next pending PodCertificateRequest. Returns the request's key.
+ */
 async function answerNextRequest(type: string, chain = ""): Promise<string> {
   await node.until(() => pendingRequests().length > 0, "a request", 40 * minuteMs);
   const [request] = editable(pendingRequests());

@@ -35,14 +35,17 @@ export class CertificateSources {
   #state: State | undefined;
   #savedText = "";
   #syncing: Promise<AllCertificateFiles> | undefined;
-  /** For each certificate, the `reason` field of the last warning event about its overdue renewal or expiry. */
+  /**
+   * The reason of each certificate's last warning event (renewal overdue, or expired), so that the event is not
+   * repeated.
+   */
   readonly #reportedReasons = new Map<string, string | undefined>();
 
   constructor(podContext: PodContext) {
     this.#podContext = podContext;
   }
 
-  /** Like `sync`, but waits a few seconds for the first certificates. */
+  /** Like `sync`, but waits a few seconds for certificates that have not been issued yet. */
   async prepare(pod: Observed<Pod>): Promise<AllCertificateFiles> {
     const { context, terminationSignal } = this.#podContext;
     let files = await this.sync(pod);

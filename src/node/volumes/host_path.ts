@@ -20,7 +20,10 @@ export interface HostPaths {
   readonly kubeletRoot: KubeletRoot;
 }
 
-/** Checks the path's type, creates it for the "OrCreate" types, and returns its location on this host. */
+/**
+ * Checks that the path has the requested type, and returns its location on this host. A missing path is created if the
+ * type is empty or ends in "OrCreate".
+ */
 export async function checkHostPath(
   { files, kubeletRoot }: HostPaths,
   name: string,

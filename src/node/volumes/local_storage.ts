@@ -22,8 +22,8 @@ const pathOf = ({ persistent }: VolumeRequest) => persistent?.volume.spec.local?
 const mountOptionsOf = ({ persistent }: VolumeRequest) => persistent?.volume.spec.mountOptions ?? [];
 
 /**
- * Creates the plugin for `local` volumes. It never creates a missing path, because the path may be missing only because
- * its disk is not mounted.
+ * Creates the plugin for `local` volumes. A missing path is never created, because it may belong to a disk that is not
+ * mounted yet.
  */
 export function localStorage(files: PodFiles): StoragePlugin {
   /** Serialises operations per pod directory, so that a pending mount finishes before the directory is cleaned up. */
@@ -84,8 +84,8 @@ export function localStorage(files: PodFiles): StoragePlugin {
       return `${mountsDir(request.podDirectory)}/${request.name}`;
     },
     /**
-     * Creates the bind mount if it is missing, because an earlier attempt failed or an older Wherry version started the
-     * pod.
+     * Creates the bind mount if it is missing. That happens if an earlier attempt failed, or if an older Wherry version
+     * started the pod.
      */
     async refresh(request) {
       const { name, podDirectory } = request;

@@ -1,6 +1,6 @@
 /**
- * Checks whether a pod uses a host path that is on hold. A path is put on hold while a backup is being restored into
- * it.
+ * While a backup is being restored into a host path, the path is "on hold": pods must not use it. This file checks a
+ * pod's volumes against these holds.
  */
 
 import { isSystemPath, isWithin } from "../../additions/wherry_api/storage/host_paths.ts";
@@ -46,8 +46,8 @@ export async function readPathHolds(client: Client, nodeName: string): Promise<P
   try {
     return [...parsePathHolds((await client.get(configMapKind, pathHoldsObject(nodeName))).data).values()];
   } catch (error) {
-    // Servers from earlier releases respond with 403, because they do not let agents read the holds. Treating that as
-    // "no holds" is safe: an agent cannot complete a restore through such a server, so no data is being replaced.
+    // Servers from earlier releases respond with 403, because they do not let agents (worker nodes) read the holds. An
+    // agent cannot restore a backup through such a server either, so it is safe to assume that there are no holds.
     if (error instanceof StatusError && (error.code === 404 || error.code === 403)) return [];
     throw error;
   }

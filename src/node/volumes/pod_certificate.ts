@@ -84,8 +84,8 @@ async function checkRequest(
   pending: NonNullable<CertificateState["pending"]>,
 ): Promise<CertificateState> {
   const { client, clock } = podContext.context;
-  // Use list instead of get. A node may always list its own requests, but a get is denied until the authorizer has seen
-  // the request.
+  // Use list instead of get. A node may always list its own PodCertificateRequests, but it may not get a new one until
+  // the Node authorizer has observed that object.
   const { items } = await client.list(podCertificateRequestKind, {
     namespace: podContext.identity.namespace,
     fieldSelector: `spec.nodeName=${pod.spec.nodeName},metadata.name=${pending.name}`,

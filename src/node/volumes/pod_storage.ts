@@ -59,8 +59,8 @@ export class PodStorage {
   }
 
   /**
-   * Throws VolumeError if the volume is on hold, for example during a restore. Other failures are ignored, because they
-   * must not prevent a container restart.
+   * Throws VolumeError if the volume is "on hold", which means that pods must not use it (for example, during a
+   * restore). Errors from looking up the volume are ignored, because they must not prevent a container restart.
    */
   async checkHold(pod: Observed<Pod>, volume: DeepReadonly<Volume>, podDirectory: string): Promise<void> {
     const request = await this.#resolve(pod, volume, podDirectory).catch(() => undefined);
@@ -136,7 +136,8 @@ export class PodStorage {
     const { volumeName } = claim.spec;
     if (claim.status.phase !== "Bound" || !volumeName) throw claimError("PVC is not bound");
     const persistentVolume = await this.#client.get(persistentVolumeKind, { name: volumeName }).catch((error) => {
-      // The authorizer forbids a node to read the volume until it has seen the binding.
+      // A 403 can be temporary: the Node authorizer denies access to a volume until the authorizer has observed the
+      // binding.
       if (error instanceof StatusError && (isNotFound(error) || error.code === 403))
         throw claimError(`failed to fetch PV ${volumeName} from API server: ${error.message}`);
       throw error;

@@ -313,9 +313,8 @@ export async function setUpVolume(
       const path = usesLegacyPath
         ? legacyPath
         : `${paths.kubeletRoot.tmpfsDirectoryOf(sources.pod.metadata.uid)}/${volume.name}`;
-      // Use the same directory modes as the Kubernetes kubelet: 0777 for a ConfigMap, which Kubernetes stores on disk,
-      // and 1777 for the other types, which it stores on tmpfs. These permissive modes are harmless, because the mounts
-      // are read-only.
+      // Use the same directory modes as the Kubernetes kubelet: 0777 (a directory on disk) for a ConfigMap, and 1777 (a
+      // tmpfs root) for the other types. These permissive modes are safe, because the mounts are read-only.
       const mode = volume.configMap === undefined ? 0o1777 : 0o777;
       await files.writeDirectory(path, content, group === undefined ? mode : mode | 0o2000, group);
       return path;
@@ -331,8 +330,8 @@ export async function setUpVolume(
 
 export interface VolumeMount extends Mount {
   /**
-   * A path inside the volume at `hostPath`. It must be resolved safely, because containers may have created symlinks in
-   * it.
+   * A path relative to `hostPath`. It must be resolved safely, because containers may have created symlinks in the
+   * volume.
    */
   readonly subPath?: string;
 }
@@ -343,7 +342,10 @@ export function wantsRecursiveReadOnly({ recursiveReadOnly }: MountSpec): boolea
   return recursiveReadOnly === "Enabled" || recursiveReadOnly === "IfPossible";
 }
 
-/** Throws ConfigError if the mount must be recursively read-only and cannot be. */
+/**
+ * Whether to make the mount recursively read-only. Throws ConfigError if the setting is invalid, or is required but not
+ * supported.
+ */
 function isRecursivelyReadOnly(mount: MountSpec, isSupported: boolean): boolean {
   if (!wantsRecursiveReadOnly(mount)) return false;
   const messagePrefix = `volume "${mount.name}" requested recursive read-only mode`;

@@ -23,7 +23,7 @@ const keyOf = ({ audience = "", expirationSeconds = defaultExpirationSeconds }: 
 
 export class PodTokens {
   readonly #podContext: PodContext;
-  /** The last tokens, or undefined if none were fetched since the kubelet started. */
+  /** Looks up the most recently fetched token for a projection. Undefined until the first fetch. */
   #lastTokens: EnvironmentSources["token"] | undefined;
   /** When the tokens must be renewed, on the monotonic clock. */
   #renewAtMs = 0;
@@ -60,7 +60,7 @@ export class PodTokens {
     return this.#lastTokens;
   }
 
-  /** Returns the last tokens, and renews them if they are due. If the renewal fails, the last tokens are still used. */
+  /** Returns the cached tokens, after renewing them if they are due. If the renewal fails, returns the old tokens. */
   async current(pod: Observed<Pod>): Promise<EnvironmentSources["token"]> {
     const now = this.#podContext.context.clock.monotonicMs();
     if (this.#lastTokens !== undefined && this.#renewAtMs > now) return this.#lastTokens;

@@ -19,11 +19,13 @@ export interface VolumeRequest {
    * `volumes/kubernetes.io~SOURCE/`.
    */
   readonly podDirectory: string;
-  /** The name used in events: the PersistentVolume's name, or the name in the pod for an inline volume. */
+  /**
+   * The name used in events. This is the PersistentVolume's name or, for an inline volume, its name in the pod spec.
+   */
   readonly name: string;
   /** The volume in the pod's spec. */
   readonly volume: DeepReadonly<Volume>;
-  /** Absent for an inline volume. */
+  /** The PersistentVolume and its claim. Absent for an inline volume. */
   readonly persistent?: {
     readonly volume: Observed<PersistentVolume>;
     readonly claim: Observed<PersistentVolumeClaim>;
@@ -40,7 +42,7 @@ export interface VolumeRequest {
 export interface StoragePlugin {
   /** The volume source field that this plugin serves, such as "nfs". */
   readonly source: string;
-  /** For the source "csi": the only driver that this plugin serves. */
+  /** Limits the plugin to one CSI driver. Used only if `source` is "csi". */
   readonly driver?: string;
   /**
    * Sets up the volume for the pod, and returns its host path: a directory, or a device for a Block volume. It must be
@@ -59,9 +61,9 @@ export interface StoragePlugin {
    */
   stats?(path: string): Promise<FileSystemStats | undefined>;
   /**
-   * Undoes `setUp` after the pod's containers have exited, and before its directory is removed. It may rely only on the
-   * pod's directory, because the API objects may be gone and Wherry may have restarted. It must be idempotent. If it
-   * throws, the directory stays and the call is retried.
+   * Undoes `setUp` after the pod's containers have exited, and before the pod's directory is removed. The plugin must
+   * find everything it needs in that directory, because the API objects may be gone and Wherry may have restarted. This
+   * method must be idempotent. If it throws, the directory stays and the call is retried.
    */
   tearDown?(pod: { readonly uid: string; readonly podDirectory: string }): Promise<void>;
 }

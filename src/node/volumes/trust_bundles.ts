@@ -14,8 +14,8 @@ export async function readTrustAnchors(
   { name, signerName, labelSelector }: Projection,
 ): Promise<string> {
   const fieldSelector = name === undefined ? `spec.signerName=${signerName}` : `metadata.name=${name}`;
-  // List even for a single bundle. A get request would return 404 both for a missing bundle and from a server that does
-  // not serve this kind.
+  // Use list even for a single bundle, because a 404 from get is ambiguous: the bundle may be missing, or the server
+  // may not support ClusterTrustBundles.
   const { items } = await client.list(clusterTrustBundleKind, { fieldSelector });
   const selected = items.filter(
     ({ metadata }) => name !== undefined || matchesSelector(labelSelector, metadata.labels),

@@ -42,7 +42,8 @@ export class UnpackedImages {
     const imageDirectory = `${this.#directory}/${name}`;
     return this.#mutex.run(name, async () => {
       try {
-        // Restrict the directory to root, because an image may contain setuid files that host users must not run.
+        // Allow only the root user to enter the directory, because an image may contain setuid files that host users
+        // must not run.
         await files.makeDirectory(this.#directory, 0o700);
         if ((await files.kindOf(`${imageDirectory}/root`)) === undefined) {
           await files.removeTree(`${imageDirectory}/partial`);

@@ -7,8 +7,8 @@ export class VolumeError extends Error {
   readonly problem: string;
 
   /**
-   * `volume` is the PersistentVolume's name, or the volume's name in the pod spec. `step` is the Kubernetes kubelet's
-   * prefix for the failed operation.
+   * `volume` is the PersistentVolume's name, or the volume's name in the pod spec. `step` starts the message, and names
+   * the failed operation as the Kubernetes kubelet does.
    */
   constructor(volume: string, problem: string, cause?: unknown, step = "MountVolume.SetUp failed") {
     super(`${step} for volume "${volume}" : ${problem}`, { cause });

@@ -1,4 +1,7 @@
-/** Tests what pods can reach. It runs in separate network namespaces, so the host's network is not changed. */
+/**
+ * Tests which connections NetworkPolicies allow. The test runs in separate network namespaces, so the host's network is
+ * not changed.
+ */
 import { describe, expect, setDefaultTimeout, test } from "bun:test";
 import { spawnSync } from "node:child_process";
 import { join } from "node:path";

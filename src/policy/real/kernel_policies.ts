@@ -5,8 +5,8 @@ import type { PolicyLink, PolicyView } from "../policy_view.ts";
 
 export class KernelPolicies implements PolicyLink {
   /**
-   * The applied state: "nothing" if the table was removed. Undefined before the first apply, when the kernel may still
-   * have rules from a previous run.
+   * The last applied state, or "nothing" if the table was removed. Undefined until the first apply, because the kernel
+   * may still have unknown rules from a previous run.
    */
   #current: PolicyView | "nothing" | undefined;
 
@@ -18,7 +18,8 @@ export class KernelPolicies implements PolicyLink {
       await runOrThrow("nft", ["-f", "-"], fullTableScript(view));
     else {
       const change = tableDiffScript(current, view);
-      // If the incremental change fails, the table was removed or modified, so rewrite it completely.
+      // If the incremental change fails, rewrite the whole table, because another process must have removed or modified
+      // it.
       if (change !== "" && (await run("nft", ["-f", "-"], change)).code !== 0)
         await runOrThrow("nft", ["-f", "-"], fullTableScript(view));
     }

@@ -18,7 +18,9 @@ import { Deadlines } from "./timeouts.ts";
 
 const defaultConnectTimeoutMs = 5000;
 const defaultMaxResponseBytes = 256 << 20;
-/** The memory budget that all calls share for partially received responses. `maxResponseBytes` is added to it. */
+/**
+ * All calls share one memory budget for partially received responses. The budget is this value plus `maxResponseBytes`.
+ */
 const partialResponseBytes = 256 << 20;
 /** The initial and maximum delay before trying again after all endpoints have failed. */
 const initialBackoffMs = 50;

@@ -37,7 +37,7 @@ export interface ChannelResources {
   readonly maxResponseBytes: number;
 }
 
-/** The base class of calls. It parses the response on a stream. */
+/** The base class of unary and streaming calls. It parses the response from the HTTP/2 stream. */
 abstract class ResponseReader implements Call, StreamOwner {
   isEnded = false;
   protected readonly channel: ChannelResources;
@@ -54,7 +54,7 @@ abstract class ResponseReader implements Call, StreamOwner {
 
   abstract begin(connection: ClientConnection): void;
   protected abstract message(message: Uint8Array): void;
-  /** Called once when the call ends, after `settle`. */
+  /** Called once when the call ends, after `markEnded`. */
   protected abstract onEnd(error: GrpcError | undefined): void;
 
   headers(headers: HeaderList, isEnd: boolean): void {
@@ -120,7 +120,7 @@ abstract class ResponseReader implements Call, StreamOwner {
     if (connection !== undefined && stream !== undefined) connection.http2.reset(stream, errorCode.cancel);
   }
 
-  /** Marks the call as finished and releases its resources. */
+  /** Marks the call as ended and releases its resources. */
   protected settle(): void {
     this.isEnded = true;
     this.#reader?.drop();
@@ -136,7 +136,7 @@ abstract class ResponseReader implements Call, StreamOwner {
     }
   }
 
-  /** Finishes the call when the server ends the stream. If the client is still sending, the stream is reset. */
+  /** Ends the call after the server has ended the stream. If the client is still sending, the stream is reset. */
   #finish(error: GrpcError | undefined): void {
     if (error === undefined && this.#reader?.hasPartialMessage === true) {
       this.#failMalformed("it ends in the middle of a message");

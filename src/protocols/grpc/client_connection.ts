@@ -17,7 +17,7 @@ const maxCachedHeaderBlocks = 256;
 /** The channel that a connection belongs to. */
 export interface ConnectionOwner {
   readonly options: OpenChannelOptions;
-  /** Called when a connection may have free streams, or has stopped accepting streams. */
+  /** Called when a connection may have capacity for more streams, or has stopped accepting streams. */
   changed(connection: ClientConnection): void;
   ended(connection: ClientConnection): void;
 }
@@ -26,7 +26,10 @@ export interface ConnectionOwner {
 export class ClientConnection implements Http2ConnectionOwner {
   readonly http2: Http2Connection;
   readonly channel: ConnectionOwner;
-  /** The last valid response headers. A repeated list is recognized by object identity and is not validated again. */
+  /**
+   * The last response headers that passed validation. The HTTP/2 layer reuses the same array for repeated headers, so a
+   * call can compare by identity and skip validation.
+   */
   lastValidHeaders: HeaderList | undefined;
   /** The last trailers with status OK, cached for the same reason. */
   lastOkTrailers: HeaderList | undefined;
@@ -98,6 +101,7 @@ export class ClientConnection implements Http2ConnectionOwner {
     timeoutMs: number | undefined,
     extraHeaders?: Readonly<Record<string, string>>,
   ): Uint8Array {
+    // The fixed marker "more" stands for `extraHeaders`, because they are the same for all streams of a channel.
     const key = `${path} ${extraHeaders === undefined ? (timeoutMs ?? "") : "more"}`;
     const cached = this.#headerBlocks.get(key);
     if (cached !== undefined) return cached;
@@ -122,6 +126,7 @@ export class ClientConnection implements Http2ConnectionOwner {
   /** Starts the keepalive timer, which pings a silent server while calls are open. */
   startKeepAlive(): void {
     if (this.#keepAliveTimer !== undefined) return;
+    // Clear the activity flag, so that silence is measured from now.
     this.http2.takeActivityFlag();
     this.#silentTicks = 0;
     this.#tick();

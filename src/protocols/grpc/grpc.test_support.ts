@@ -20,6 +20,7 @@ import {
 import { serveGrpc } from "./server.ts";
 
 export interface Credentials {
+  /** The CA certificate, in PEM format. */
   readonly authority: string;
   readonly certificate: string;
   readonly key: string;
@@ -63,9 +64,9 @@ export interface CallRecord {
   readonly lines: string[];
   /** The lines that the server and its channels logged. */
   readonly log: string[];
-  /** The open calls of the Hold method. */
+  /** The calls to the Hold method, which stay pending until the test resolves or rejects them. */
   readonly held: { resolve(response: Uint8Array): void; reject(error: Error): void }[];
-  /** The streams of the Keep method. */
+  /** The server side of each stream that the Manual method has opened. */
   readonly streams: ServerStream[];
 }
 
@@ -76,14 +77,14 @@ export const bytes = (message: string) => new Uint8Array(Buffer.from(message));
  * The methods of the test service /t.T:
  * - Echo, EchoLater: return the request, synchronously or asynchronously.
  * - Size: returns the request's size.
- * - Fail: fails with NOT_FOUND and the request as its text.
+ * - Fail: fails with NOT_FOUND, and uses the request as the error message.
  * - Bug: throws a TypeError.
- * - Hold: waits for the test.
- * - Stream: echoes each message, and ends at the half-close.
- * - Give: sends as many messages as the request specifies.
- * - Keep: passes the stream to the test.
+ * - Hold: does not respond until the test completes the call.
+ * - Stream: echoes each message, and ends when the client half-closes.
+ * - Count: sends as many messages as the request specifies.
+ * - Manual: lets the test control the stream.
  * - Reject: throws when the stream is opened.
- * - Trip: throws from its receiver.
+ * - ThrowOnMessage: throws when a message arrives.
  */
 function testMethods(record: CallRecord): GrpcMethods {
   return new Map<string, UnaryMethod | StreamMethod>([

@@ -47,9 +47,10 @@ export class GrpcError extends Error {
  * A method with one request and one response. Both are encoded messages without gRPC's five-byte prefix. Any error
  * other than a GrpcError is reported as status `unknown`.
  *
- * These rules apply to all APIs in this file. A received message belongs to the receiver and never changes. It may be a
- * view of a larger network buffer (about 64 KB), so copy it if you store it for long. Do not modify a message after
- * sending it.
+ * All APIs in this file follow the same rules for message buffers:
+ * - A received message belongs to the receiver and never changes.
+ * - A received message may be a view of a larger network buffer (about 64 KB), so copy it if you store it for long.
+ * - Do not modify a message after sending it.
  */
 export interface UnaryMethod {
   readonly kind: "unary";
@@ -101,8 +102,8 @@ export interface StreamReceiver {
   /** The client has sent its last message. */
   halfClosed(): void;
   /**
-   * The call ended without `end`: the client disconnected or cancelled, the deadline passed, or the server is stopping.
-   * No further events follow.
+   * Called if the call is aborted before the server calls `ServerStream.end`: the client disconnected or cancelled, the
+   * deadline passed, or the server is stopping. No further events follow.
    */
   cancelled(): void;
 }
@@ -113,8 +114,10 @@ export type GrpcMethods = ReadonlyMap<string, UnaryMethod | StreamMethod>;
 /** The options of `serveGrpc` (server.ts). */
 export interface ServeGrpcOptions {
   /**
-   * Port 0 picks a free port. `path` is a Unix socket, which must not exist yet. With `connections`, the caller listens
-   * and passes each connection to `accept`.
+   * Where connections come from:
+   * - `address` and `port`: a TCP port. Port 0 picks a free port.
+   * - `path`: a Unix socket, which must not exist yet.
+   * - `connections`: the caller's own listener, which passes each connection to `accept`.
    */
   readonly listen:
     | { readonly address: string; readonly port: number }
@@ -148,7 +151,10 @@ export interface GrpcServerTls {
   readonly certificate: string;
   readonly key: string;
   readonly clientCa: string;
-  /** Whether a client with a valid certificate may connect, based on its common name. By default, all may. */
+  /**
+   * Decides whether a client may connect, given the common name of its valid certificate. By default, all such clients
+   * are allowed.
+   */
   readonly isClientAllowed?: (commonName: string) => boolean;
 }
 
@@ -169,7 +175,10 @@ export interface GrpcServer {
 
 /** The options of `openChannel` (channel.ts). */
 export interface OpenChannelOptions {
-  /** One or more of "https://host:port", "http://host:port" or "unix:///path" (of any length), tried in order. */
+  /**
+   * The server URLs, tried in order: "https://host:port", "http://host:port" or "unix:///path". A socket path may
+   * exceed the kernel's length limit.
+   */
   readonly endpoints: readonly string[];
   /**
    * The TLS settings for https endpoints, in PEM format. `authority` is the CA, which defaults to the system's CAs.
@@ -228,8 +237,8 @@ export interface ClientStream {
 /** A client's error for a failed call. */
 export class GrpcCallError extends GrpcError {
   /**
-   * Whether the server may have processed the request. False if the request was never sent, was rejected with
-   * REFUSED_STREAM, or came after the last stream that a GOAWAY frame accepted.
+   * Whether the server may have processed the request. False if the request was never sent, or if the server reported
+   * it as unprocessed with REFUSED_STREAM or GOAWAY.
    */
   readonly sent: boolean;
 

@@ -45,7 +45,7 @@ test("a message's buffer grows with the bytes received, not with the declared le
   expect(budget.reserve(100_000 - 4096)).toBe(true);
   budget.release(100_000 - 4096);
   expect(reader.hasPartialMessage).toBe(true);
-  // These bytes fit in a 64 KB buffer, but growing that buffer would exceed the budget.
+  // The first 60,000 bytes fit in a 64 KB buffer. The next 60,000 need a larger buffer, which exceeds the budget.
   expect(() => readAll(reader, bytes.subarray(105), [1000])).not.toThrow();
   expect(() => readAll(reader, new Uint8Array(60_000), [1000])).toThrow("Too many large messages");
   reader.drop();

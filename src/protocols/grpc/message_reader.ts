@@ -56,7 +56,10 @@ export class MessageReader {
     return this.#prefixFilled > 0;
   }
 
-  /** Calls `onMessage` for each complete message, until it returns false. Throws GrpcError. */
+  /**
+   * Calls `onMessage` for each complete message, and stops if `onMessage` returns false. Throws GrpcError if a message
+   * is compressed or too large.
+   */
   read(bytes: Uint8Array, from: number, to: number, onMessage: (message: Uint8Array) => boolean): void {
     let at = from;
     while (at < to || (this.#prefixFilled === prefixBytes && this.#length === 0)) {

@@ -34,7 +34,10 @@ import { Deadlines, parseTimeout } from "./timeouts.ts";
 const defaultMaxRequestBytes = 2 << 20;
 /** The memory budget that all clients share for partially received requests. */
 const partialRequestBudgetBytes = 128 << 20;
-/** The interval between keepalive checks. A silent connection is pinged after three ticks and closed after five. */
+/**
+ * The interval between keepalive checks ("ticks"). A silent connection is pinged after three ticks and closed after
+ * five.
+ */
 const tickMs = 10_000;
 const pingAfterTicks = 3;
 const deadAfterTicks = 5;
@@ -149,6 +152,7 @@ class ServerConnection implements Http2ConnectionOwner, CallConnection {
   }
 
   opened(stream: Http2Stream, headers: HeaderList, isEnd: boolean): StreamOwner {
+    // The HTTP/2 layer reuses the same array for repeated headers, so parse them only if the array differs.
     if (headers !== this.#lastHeaders) {
       this.#lastHead = this.#parse(headers);
       this.#lastHeaders = headers;

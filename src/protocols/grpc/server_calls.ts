@@ -155,7 +155,7 @@ abstract class ServerCall implements StreamOwner, CallWithDeadline {
     this.fail(new GrpcError(grpcCodes.unknown, describeError(error)));
   }
 
-  /** Marks the call as ended. Nothing is sent or delivered afterwards. */
+  /** After this call, nothing more is sent or delivered. */
   protected settle(): void {
     this.isEnded = true;
     this.#reader?.drop();
@@ -229,6 +229,7 @@ export class UnaryServerCall extends ServerCall implements UnaryCall {
   }
 
   protected override cancelled(): void {
+    // The handler is still running, so keep counting its stream against the connection's stream limit.
     if (this.#isRunning) this.connection.http2.lingeringStreams++;
     this.#cancelListener?.();
   }

@@ -184,8 +184,8 @@ export class Listener {
   }
 
   /**
-   * Detects the protocol from the first bytes, for clients that do not use ALPN. The HTTP/2 preface starts with "PRI",
-   * which no HTTP/1.1 method does.
+   * Detects the protocol from the first bytes, for clients that do not use ALPN. Only HTTP/2 starts with "PRI": no
+   * HTTP/1.1 method has that prefix.
    */
   #sniff(socket: Socket): void {
     if (socket.destroyed) return;
@@ -246,8 +246,8 @@ export class Listener {
 }
 
 /**
- * Identifies a connection by its remote address, which the TLS socket shares with the TCP socket beneath it. A Unix
- * socket has no remote address, so the object itself is the key.
+ * Returns a key that is the same for a TCP socket and for the TLS socket that wraps it: the remote address and port. A
+ * Unix socket has no remote address, so the socket object itself is the key.
  */
 function handshakeKey(socket: Socket): string | Socket {
   return socket.remotePort === undefined ? socket : `${socket.remoteAddress} ${socket.remotePort}`;

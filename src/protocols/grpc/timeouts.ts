@@ -1,4 +1,4 @@
-/** The grpc-timeout header, and one timer for the deadlines of many calls. */
+/** Parses and formats the grpc-timeout header, and tracks the deadlines of calls. */
 
 import type { Clock, Timer } from "../../env/clock.ts";
 

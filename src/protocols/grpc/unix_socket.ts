@@ -6,8 +6,8 @@ import { basename, dirname } from "node:path";
 const maxPathBytes = 107;
 
 /**
- * Connects to a Unix socket. A path that exceeds the kernel's limit is reached through /proc/self/fd, using an open
- * descriptor of its directory.
+ * Connects to a Unix socket. If the path exceeds the kernel's limit, opens the socket's directory and connects through
+ * the shorter path /proc/self/fd/FD/NAME.
  */
 export function connectUnix(path: string): Socket {
   if (Buffer.byteLength(path) <= maxPathBytes) return connect({ path });

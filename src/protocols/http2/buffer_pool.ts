@@ -8,8 +8,8 @@ const maxPooledBuffers = 8;
 const freeBuffers: Uint8Array[] = [];
 
 /**
- * Returns an output buffer from a pool that all connections share. Without the pool, allocation would take a fifth of
- * the time needed to send a large response, because the kernel has to zero the pages.
+ * Takes an output buffer from a pool that all connections share. New buffers are slow to allocate, because the kernel
+ * has to zero the pages: for a large response, that would be a fifth of the send time.
  */
 export function acquireBuffer(): Uint8Array {
   return freeBuffers.pop() ?? Buffer.allocUnsafeSlow(pooledBufferBytes);

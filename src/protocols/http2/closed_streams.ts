@@ -7,7 +7,7 @@ const maxRemembered = 64;
  */
 export class ClosedStreams {
   readonly #resetIds: number[] = [];
-  /** The highest reset ID that was evicted from the list. All IDs up to this value are treated as possibly reset. */
+  /** The highest ID that was evicted from `#resetIds`. Any stream up to this ID may have been reset. */
   #forgottenUpTo = 0;
   #highestSkipped = 0;
 

@@ -66,6 +66,8 @@ test("the output of one tick is sent in one write", () => {
 test("a server responds to a complete request with data and trailers", () => {
   const { wire, receive, owner, connection } = connectedServer();
   receive(openingFrame(1), frame(data, 0, 1, Buffer.from("ab")), frame(data, endStream, 1));
+  // Each event starts with the stream ID. "opened" is followed by the number of headers, and "data" by the number of
+  // bytes.
   expect(owner.lines).toEqual(["1 opened 6", "1 data 2", "1 data 0 end"]);
   expect(wire.framesOfType(data)[0]?.payload.toString()).toBe("ab");
   expect(wire.framesOfType(headers).map(headersOf)).toEqual([["grpc-status: 0"]]);
@@ -332,8 +334,8 @@ describe("abusive peers are limited", () => {
     const part = Buffer.alloc(16_384);
     for (let id = 1; id < 200; id += 2)
       receive(openingFrame(id), frame(data, 0, id, part), frame(data, endStream, id, part));
-    // 3 MB of data is echoed. Once 512 KB is buffered, further data is queued in its stream. Other frames are still
-    // written until 1 MB is buffered.
+    // The server echoes 3 MB, but stops writing DATA once the transport buffers 512 KB. It keeps reading until the
+    // transport buffers 1 MB.
     expect(wire.bufferedAmount).toBeGreaterThan(500_000);
     expect(wire.bufferedAmount).toBeLessThan(600_000);
     expect(wire.isPaused).toBe(false);

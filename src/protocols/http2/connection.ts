@@ -75,9 +75,9 @@ export interface Http2Options {
   /** The maximum size of a request's or response's headers. Applies to both the encoded and the decoded size. */
   readonly maxHeaderListBytes?: number;
   /**
-   * Server only: controls what happens if the client is still uploading when the response ends. If a clock is set, the
-   * rest of the upload is discarded for `discardMs` and then the stream is reset. Without a clock, the stream is reset
-   * immediately, as gRPC clients expect.
+   * Server only: provides the timer for the case that a response ends while the client is still uploading. With a
+   * clock, the server discards the upload for `discardMs`, and then resets the stream. Without a clock, it resets the
+   * stream immediately, as gRPC clients expect.
    */
   readonly clock?: Pick<Clock, "schedule">;
 }
@@ -113,7 +113,7 @@ export interface StreamOwner {
 
 /** The default header limit. The decoded size counts names, values and 32 bytes per field. */
 export const defaultHeaderListBytes = 16_384;
-/** The number of CONTINUATION frames allowed in a header block, beyond those that the size limit requires. */
+/** How many extra CONTINUATION frames a header block may have, beyond those needed for a block of the maximum size. */
 const maxContinuations = 31;
 const maxCachedBlocks = 4;
 const defaultMaxStreams = 4096;
@@ -129,14 +129,14 @@ const pauseBytes = 1 << 20;
 const lowWaterBytes = 64 << 10;
 export const highWaterBytes = 256 << 10;
 /**
- * The size and refill rate of the token bucket that limits control frames and empty frames, which cost the receiver
- * more than the sender. Opening a stream or sending data adds tokens.
+ * The burst size and rate of the token bucket for control frames and empty frames. These frames are limited because
+ * they are cheap to send but costly to process. Opening a stream or sending data adds tokens.
  */
 const controlFrameBurst = 4096;
 const controlFramesPerSecond = 500;
 /**
- * The rate limit for streams that the client resets (CVE-2023-44487) or provokes the server to reset (CVE-2025-8671).
- * The burst size equals the limit on concurrent streams.
+ * The rate limit for stream resets. It counts the client's own resets (CVE-2023-44487), and server resets that the
+ * client provokes (CVE-2025-8671). The burst size equals the limit on concurrent streams.
  */
 const resetsPerSecond = 200;
 /**
@@ -150,9 +150,9 @@ export const connectionHighWaterBytes = 1 << 20;
  */
 const maxSettings = 100;
 /**
- * How long to discard an upload after the response has ended, before resetting the stream. The delay is needed because
- * curl 7.88 drops a response that arrives together with RST_STREAM. It is short because browsers show an early response
- * only after the reset.
+ * If a response ends while the client is still uploading, the server discards the upload for this long, and then resets
+ * the stream. The delay is needed because curl 7.88 drops a response that arrives together with RST_STREAM. The delay
+ * is short because browsers show such a response only after the reset.
  */
 export const discardMs = 2000;
 
@@ -233,9 +233,12 @@ export class Http2Connection implements FrameSink, HeaderSink {
   /** The number of preface bytes received. */
   #prefaceBytes: number;
   #hasPeerSettings = false;
-  /** The receive window of a new stream. It is at least the default until the peer has acknowledged the SETTINGS. */
+  /**
+   * The receive window of a new stream. A window below the protocol's default takes effect only after the peer has
+   * acknowledged our SETTINGS.
+   */
   #initialReceiveWindow: number;
-  /** The last stream ID that the client opened. Tracked in both roles. */
+  /** The last stream ID that the client opened. On a client it starts at -1, so that the first stream gets ID 1. */
   #lastClientStreamId: number;
   #peerFrameBytes = defaultFrameBytes;
   #peerStreamWindow = defaultWindowBytes;
@@ -394,8 +397,8 @@ export class Http2Connection implements FrameSink, HeaderSink {
   }
 
   /**
-   * Server: starts a graceful shutdown with a GOAWAY that still allows the requests in flight (RFC 9113, 6.8). Call
-   * `closeGracefully` once the client has had time to receive it.
+   * Server: announces a shutdown with a first GOAWAY, which does not reject requests that are already in flight (RFC
+   * 9113, 6.8). Call `closeGracefully` once the client has had time to receive that frame.
    */
   announceShutdown(reason: string): void {
     if (!this.#isGoingAway && !this.#isClosed) this.#writeGoaway(errorCode.noError, reason, maxStreamId);
@@ -508,7 +511,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
 
   /** Reports that the owner has consumed this many bytes, which reopens the flow-control windows. */
   markRead(stream: Http2Stream, bytes: number): void {
-    // A closed stream's unread bytes have already been credited.
+    // A closed stream's unread bytes have already been returned to the connection's window.
     if (stream.isClosed) return;
     stream.unreadBytes -= bytes;
     this.#unreadBytes -= bytes;
@@ -544,7 +547,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
     // Expect about as much output as in the last flush.
     let length = Math.max(256, this.#lastOutBytes, this.#out.length * 2);
     while (length < needed) length *= 2;
-    // Every frame fits in a pooled buffer.
+    // A pooled buffer is always large enough, because no frame exceeds its size.
     const out = length > pooledBufferBytes / 2 ? acquireBuffer() : Buffer.allocUnsafe(length);
     if (this.#outBytes > 0) out.set(this.#out.subarray(0, this.#outBytes));
     this.#out = out;
@@ -646,9 +649,9 @@ export class Http2Connection implements FrameSink, HeaderSink {
   }
 
   /**
-   * Handles a response that ends before its request does (RFC 9113, 8.1). The owner sees the stream as finished. A
-   * placeholder stream with the same ID discards the rest of the upload, so that the client sees a half-closed stream.
-   * The placeholder counts against the stream limit.
+   * Discards the rest of an upload after the response has already ended (RFC 9113, 8.1). The stream is closed for its
+   * owner, but must stay half-closed for the client. So it is replaced by a placeholder with the same ID, which drops
+   * the incoming data. The placeholder counts against the stream limit.
    */
   #discardUpload(stream: Http2Stream): void {
     const { clock } = this.#options;
@@ -817,8 +820,8 @@ export class Http2Connection implements FrameSink, HeaderSink {
   }
 
   /**
-   * Counts a stream reset against the rate limit. If the client exceeds the limit, the connection is closed when it
-   * opens its next stream.
+   * Counts a stream reset against the rate limit. If the limit is exceeded, the connection is closed the next time the
+   * client opens a stream.
    */
   #countReset(): void {
     if (this.#isServer && !this.#resetLimiter.take()) this.#hasTooManyResets = true;
@@ -928,8 +931,8 @@ export class Http2Connection implements FrameSink, HeaderSink {
     if (!this.#fitsContentLength(stream, end - start, isEnd)) return;
     if (isEnd) stream.remoteEnded = true;
     else this.#refillStreamWindow(stream);
-    // Copy a small payload if the owner has unread data. A view would retain the entire chunk in memory, although flow
-    // control accounts only for the payload.
+    // If the owner has unread data, it is likely to buffer this payload too, so pass a small payload as a copy. A view
+    // would keep the entire network chunk in memory, although flow control counts only the payload.
     if (stream.unreadBytes > end - start && (end - start) * 8 < bytes.length)
       stream.owner.data(copyOf(bytes, start, end), 0, end - start, isEnd);
     else stream.owner.data(bytes, start, end, isEnd);
@@ -946,8 +949,8 @@ export class Http2Connection implements FrameSink, HeaderSink {
   }
 
   /**
-   * Server only: whether the client already knew that the stream was closed. If so, a frame on that stream is an error,
-   * not a frame that was still in flight.
+   * Server only: whether the client must know that the stream is closed. If so, a further frame on the stream is an
+   * error. If the server reset the stream, the client may have sent the frame before it saw the reset.
    */
   #wasClosedByClient(streamId: number): boolean {
     return this.#isServer && streamId <= this.#lastClientStreamId && !this.#closedStreams.mayHaveBeenReset(streamId);

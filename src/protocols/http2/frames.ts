@@ -127,7 +127,10 @@ export interface FrameSink {
 /** Splits a byte stream into frames. It buffers at most one incomplete frame. */
 export class FrameReader {
   readonly #maxFrameBytes: number;
-  /** The buffer for an incomplete frame: nine bytes until the header is complete, then the frame's full size. */
+  /**
+   * The buffer for an incomplete frame. It is nine bytes long at first, and grows to the frame's full size once the
+   * header has arrived.
+   */
   #partialFrame: Uint8Array | undefined;
   #partialBytes = 0;
 

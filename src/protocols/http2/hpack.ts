@@ -45,8 +45,8 @@ export class HpackDecoder {
   #tableLimit: number;
   #tableBytes = 0;
   /**
-   * The dynamic table, stored as a ring buffer with the newest entry at `#newest`. The buffer cannot overflow, because
-   * each entry counts as at least 32 bytes.
+   * The dynamic table, stored as a ring buffer with the newest entry at `#newest`. Each entry counts as at least 32
+   * bytes, so `maxTableBytes / 32` slots are always enough.
    */
   readonly #names: string[];
   readonly #values: string[];
@@ -103,7 +103,7 @@ export class HpackDecoder {
     }
   }
 
-  /** Reads an integer (RFC 7541, 5.1). `prefix` masks its bits in the first byte. */
+  /** Reads an integer (RFC 7541, 5.1). `prefixMask` selects the bits of the first byte that belong to the integer. */
   #readInteger(prefix: number): number {
     let value = (this.#bytes[this.#at++] ?? 0) & prefix;
     if (value < prefix) return value;
@@ -187,7 +187,10 @@ export class HpackDecoder {
   }
 }
 
-/** The static table's index for each name, and for each of that name's values. */
+/**
+ * Looks up the static table by header name. `index` is the name's first entry, and `values` maps each value to the
+ * index of its entry.
+ */
 const staticIndex = new Map<string, { readonly index: number; readonly values: Map<string, number> }>();
 for (const [at, [name, value]] of staticTable.entries()) {
   const entry = staticIndex.get(name) ?? { index: at + 1, values: new Map<string, number>() };

@@ -1,8 +1,8 @@
 import { Buffer } from "node:buffer";
 
 /**
- * Code lengths in bits, by symbol; 256 is end-of-string (RFC 7541, Appendix B). The code is canonical, so the lengths
- * define it completely.
+ * The length in bits of each symbol's Huffman code (RFC 7541, Appendix B). Symbol 256 is end-of-string. HPACK uses a
+ * canonical Huffman code, so the codes can be derived from these lengths.
  */
 // biome-ignore format: a table
 const lengths = [
@@ -39,13 +39,19 @@ const mayEnd = 1 << 17;
 const isInvalid = 1 << 18;
 
 /**
- * The decoder's transition table, indexed by (tree node * 16 + nibble). Bits 8..15 are the next node, and bits 0..7 are
- * a symbol if `hasSymbol` is set. `mayEnd` means that the bits since the last symbol are valid padding: fewer than
- * eight, and all ones (RFC 7541, 5.2). `isInvalid` marks the end-of-string symbol. A nibble completes at most one
- * symbol, because every code has at least five bits.
+ * The decoder's transition table, indexed by (tree node * 16 + nibble). Each entry contains:
+ * - Bits 0..7: the decoded symbol, if `hasSymbol` is set.
+ * - Bits 8..15: the next node.
+ * - `mayEnd`: the input may end here, because the leftover bits are valid padding (up to seven 1 bits; RFC 7541, 5.2).
+ * - `isInvalid`: the input contains the end-of-string symbol, which is an error.
+ *
+ * A nibble completes at most one symbol, because every code has at least five bits.
  */
 const transitions: Int32Array = (() => {
-  /** Each node has two children, which are either a node number or -1 - symbol. The root is node 0. */
+  /**
+   * The code tree, with two entries per node. An entry is a child node's number, or `-1 - symbol` for a leaf. The root
+   * is node 0.
+   */
   const children: number[] = [0, 0];
   const paddingNodes = new Set([0]);
   for (const [symbol, { code, bits }] of huffmanCodes.entries()) {

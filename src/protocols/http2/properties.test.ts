@@ -37,6 +37,8 @@ describe("HPACK", () => {
 
   const text = fc.uint8Array({ maxLength: 200, size: "medium" }).map((bytes) => Buffer.from(bytes).toString("latin1"));
   const field = fc.record({
+    // HPACK's field representations: a table index, or a literal that is added to the table ("insert"), not added
+    // ("plain"), or never indexed ("never").
     kind: fc.constantFrom("indexed", "insert", "insert", "plain", "never"),
     entry: fc.option(fc.nat()),
     name: text,
@@ -151,8 +153,8 @@ describe("a server receiving random frames", () => {
   const windowBytes = 65_535;
 
   /**
-   * Feeds `bytes` to a server in chunks of the given sizes. The server reads and echoes stream 1, responds early on
-   * stream 3, and never reads the other streams.
+   * Feeds `bytes` to a server in chunks of the given sizes. The server echoes stream 1, responds on stream 3 before the
+   * request has ended, and never reads the other streams.
    */
   function run(bytes: Uint8Array, sizes: readonly number[]) {
     const limits = { maxStreams: 4, streamWindowBytes: windowBytes, connectionWindowBytes: 2 * windowBytes };

@@ -45,7 +45,7 @@ export function readRequestHead(headers: HeaderList): RequestHead | undefined {
 }
 
 /**
- * Returns the value of Content-Length, or undefined if it is absent or not a number. The stream's owner is responsible
+ * Returns the value of Content-Length, or undefined if it is absent or not a number. The request handler is responsible
  * for rejecting an invalid value.
  */
 export function declaredLength(headers: HeaderList): number | undefined {

@@ -9,6 +9,7 @@ const lingerMs = 1000;
 export interface ByteReceiver {
   receive(chunk: Uint8Array): void;
   drained(): void;
+  /** Called when the socket has closed or failed. */
   lost(reason: string): void;
 }
 

@@ -1,8 +1,9 @@
 import { MalformedMessage, WireReader, WireWriter, wireType } from "./wire.ts";
 
 /**
- * A protobuf message type: a table of fields from which its wire format, JSON and TypeScript type are derived. Absent
- * fields decode to their proto3 default, except for messages and oneof members, which are undefined.
+ * A protobuf message type, defined by a table of fields. The wire format, the JSON form and the TypeScript type are
+ * derived from that table. An absent field decodes to its proto3 default, but an absent message or oneof member decodes
+ * to undefined.
  */
 export interface Message<T = unknown, Input = unknown> {
   readonly name: string;
@@ -28,8 +29,8 @@ interface Codec {
 export type FieldType =
   | { readonly type: "bytes" | "string" | "bool" | "uint32" }
   /**
-   * If `big` is true, the value is a bigint, as 64-bit IDs require. Otherwise it is a number, which is enough for
-   * counts and revisions.
+   * If `big` is true, the value is decoded as a bigint, which 64-bit IDs need. Otherwise it is decoded as a number,
+   * which is enough for counts and revisions.
    */
   | { readonly type: "int64" | "uint64"; readonly big: boolean }
   | { readonly type: "enum"; readonly name: string; readonly names: readonly string[] }
@@ -115,7 +116,9 @@ export function list<T>(field: Field<T, T>): Field<readonly T[], readonly T[]> {
   const { number, valueType, protoName } = field;
   return { ...numberAndName(number, protoName), valueType, repeated: true, inOneof: false };
 }
-/** Marks a field as a member of a oneof. It decodes to undefined unless it is the member that is set. */
+/**
+ * Marks a field as a member of a oneof. If the field is absent, it decodes to undefined instead of its default value.
+ */
 export function oneof<T, Input>(field: Field<T, Input>): Field<T | undefined, Input | undefined> {
   const { number, valueType, protoName } = field;
   return { ...numberAndName(number, protoName), valueType, repeated: false, inOneof: true };
@@ -130,8 +133,8 @@ const maxDepth = 100;
 const sharedWriter = new WireWriter();
 
 /**
- * A hand-written encoder for a message that appears many times per response. It writes the fields in reverse order,
- * using `fieldWriters`.
+ * A hand-written, faster encoder for a message that appears many times per response. It must write the fields in
+ * reverse order (using `fieldWriters`), because WireWriter writes backwards.
  */
 export type CustomWriter = (writer: WireWriter, value: Readonly<Record<string, unknown>>) => void;
 
@@ -277,8 +280,8 @@ function numberCodec(type: string, read: (reader: WireReader) => number): ValueC
 }
 
 function bigCodec(type: string, read: (reader: WireReader) => bigint): ValueCodec {
-  // Cache the last encoded value. Every etcd response header repeats the cluster and member IDs, and bigint arithmetic
-  // would dominate the cost of encoding it.
+  // Cache the last encoded value. Every etcd response header repeats the same cluster and member IDs, and without the
+  // cache, bigint arithmetic would take most of the header's encoding time.
   let lastValue = 0n;
   let lastBytes: Uint8Array = noBytes;
   return {
@@ -402,8 +405,8 @@ function tableCodec(name: string, fields: Readonly<Record<string, Field>>, custo
 const noopWriter = { member: "", write: () => undefined };
 
 /**
- * Returns a function that writes a field and its tag, omitting default values. Common types get a specialized function,
- * because this runs for every field.
+ * Returns a function that writes a field and its tag, omitting default values. Common types get a specialized function
+ * for speed.
  */
 function fieldWriter(
   { valueType, repeated, inOneof, number }: Field,

@@ -29,7 +29,7 @@ export class WireReader {
   /** The end of the message that is being read. */
   end: number;
   depth = 0;
-  /** The unsigned 32-bit halves of the varint that `#readVarint` last read. */
+  /** The low and high 32 bits of the most recently read varint. */
   #low = 0;
   #high = 0;
 
@@ -179,12 +179,12 @@ export class WireReader {
 const initialBytes = 64 * 1024;
 
 /**
- * Writes the protobuf wire format backwards, so that a message's length is known before its prefix is written and one
- * pass is enough. Callers must write fields and repeated items in reverse order.
+ * Writes the protobuf wire format backwards, from the end of the buffer. A nested message is therefore written before
+ * its length prefix, so one pass is enough. Callers must write fields and repeated items in reverse order.
  */
 export class WireWriter {
   bytes = new Uint8Array(initialBytes);
-  /** The offset of the first byte written so far. */
+  /** The offset at which the output starts. It decreases with each write. */
   at = initialBytes;
 
   get length(): number {

@@ -1,7 +1,8 @@
 /**
  * A DEFLATE decompressor (RFC 1951) for SPDY header blocks. All blocks on a connection form one compressed stream,
- * which is flushed after each block. The zlib bindings are not used for two reasons: they are asynchronous and cannot
- * return exactly the output up to a flush, and the decompressed size of a client's data must be limited.
+ * which is flushed after each block. The zlib bindings are not used, for two reasons:
+ * - They are asynchronous, and cannot return exactly the output up to a flush.
+ * - The decompressed size of a client's data must be limited.
  */
 export class InflateError extends Error {
   override readonly name = "InflateError";

@@ -48,7 +48,10 @@ export class SpdySession {
   readonly #reader = new HeaderReader();
   readonly #writer = new EmptyHeaderWriter();
   readonly #streams = new Map<number, OpenStream>();
-  /** The buffer for an incomplete frame, sized for its known length so that small chunks are not copied repeatedly. */
+  /**
+   * Buffers an incomplete frame. The buffer is allocated at the frame's full length, so that small chunks are not
+   * copied repeatedly.
+   */
   #partialFrame = new Uint8Array(headBytes);
   #partialBytes = 0;
 
@@ -79,6 +82,7 @@ export class SpdySession {
       at += headBytes + length;
       const head = view.getUint32(0);
       const flags = view.getUint8(4);
+      // The top bit marks a control frame. In a data frame, the first 32-bit word is the stream ID.
       if (head < 0x80000000) await this.#handleDataFrame(head, flags, payload);
       else await this.#handleControlFrame(head, flags, payload);
     }

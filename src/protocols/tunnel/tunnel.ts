@@ -13,7 +13,7 @@ export interface TunnelOptions {
   readonly clock: Clock;
   /** Whether this side dialed the connection. The dialer uses odd stream IDs, and the acceptor uses even IDs. */
   readonly isDialer: boolean;
-  /** If true, this side ends the connection when its first stream has finished. */
+  /** If true, this side half-closes the connection when its first stream has finished. */
   readonly isSingleUse?: boolean;
   /**
    * Handles a stream that the peer opened. The stream is closed when the handler returns, or reset if the handler
@@ -80,7 +80,8 @@ export class Tunnel {
     this.#closeReason = reason;
     this.#pingTimer?.cancel();
     this.#options.connection.close();
-    // Resolve this first, so that a caller that retries a failed stream sees that the tunnel is closed.
+    // Resolve `closed` before failing the streams. A caller may retry a failed stream, and must then see that the
+    // tunnel is closed.
     this.#closing.resolve(reason);
     for (const stream of [...this.#streams.values()]) stream.fail(reason);
   }

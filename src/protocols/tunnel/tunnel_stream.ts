@@ -41,8 +41,8 @@ export class TunnelStream {
   }
 
   /**
-   * Resolves with the peer's reply, on the side that opened the stream. Fails if the stream is reset before a reply
-   * arrives.
+   * Resolves with the peer's reply, or rejects if the stream is reset first. Only the side that opened the stream gets
+   * a reply.
    */
   get replied(): Promise<unknown> {
     return this.#reply.promise;
@@ -54,8 +54,8 @@ export class TunnelStream {
   }
 
   /**
-   * Yields the peer's data. Throws if the stream is reset before the peer has ended it, so a normal end means that the
-   * data is complete.
+   * Yields the peer's data. Throws if the stream is reset before the peer has half-closed it. If the iteration finishes
+   * without an error, the data is therefore complete.
    */
   async *chunks(): AsyncGenerator<Chunk> {
     let unacknowledged = 0;
@@ -111,13 +111,16 @@ export class TunnelStream {
     if (this.#hasPeerEnded) this.#onFinished();
   }
 
-  /** Ends this side, and stops the peer from writing. The peer still reads what was written. */
+  /**
+   * Half-closes the stream, and also stops the peer from writing. The peer can still read the data that was already
+   * sent.
+   */
   close(): void {
     this.end();
     this.reset("the stream was closed");
   }
 
-  /** Abandons the stream in both directions. It does nothing if both sides have ended. */
+  /** Aborts the stream in both directions. Does nothing if both sides have already half-closed it. */
   reset(reason: string): void {
     if (this.signal.aborted || (this.#hasEnded && this.#hasPeerEnded)) return;
     void this.#send(frameType.reset, 0, Buffer.from(reason.slice(0, 4096)));

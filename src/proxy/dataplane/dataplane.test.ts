@@ -52,7 +52,10 @@ class RecordingNetwork implements HostNetwork {
   async remove(): Promise<void> {
     this.removeCalls++;
   }
-  /** Returns the port of the userspace proxy's socket for a frontend such as "10.43.0.1 . tcp . 80". */
+  /**
+   * Returns the private port for a frontend such as "10.43.0.1 . tcp . 80". The userspace proxy listens on that port,
+   * and nftables redirects the frontend's traffic to it.
+   */
   port(frontend: string): number | undefined {
     const elements = [...(this.views.at(-1)?.parts.values() ?? [])].flat();
     const found = elements.find(({ setName, key }) => setName.endsWith("relays") && key === frontend);
@@ -338,6 +341,7 @@ describe.each(["without a worker thread", "with a worker thread"])("the data pla
   });
 
   describe("a Service that uses the userspace proxy", () => {
+    // Setting `relay`, even to `{}`, selects the userspace proxy. With undefined, the kernel forwards what it can.
     const userspaceService = (endpoints: EndpointAddress[], relay: Listener["relay"]): Listener => ({
       ...service(1, endpoints),
       ...(relay && { relay }),
@@ -381,7 +385,7 @@ describe.each(["without a worker thread", "with a worker thread"])("the data pla
       expect(network.port("10.43.0.1 . tcp . 80")).toBeUndefined();
       (await connect(port)).destroy();
       await clock.advance(101);
-      // The thread executes commands in order, so this also waits for the socket to close.
+      // The worker thread executes commands in order, so the socket has closed by the time `abort` returns.
       await proxy.abort();
       await expect(connect(port)).rejects.toThrow("ECONNREFUSED");
     });

@@ -31,14 +31,14 @@ export interface HttpServer {
    * `lastPickMs` is the latest time at which a removed endpoint may have been picked.
    */
   apply(state: HttpState): { readonly lastPickMs: number; readonly opened: Promise<void> };
+  /** Starts handing the ports over to the next proxy process. Requests in flight finish normally. */
   handOver(): void;
   stop(): void;
   abort(): void;
 }
 
 /**
- * The status of each HTTP port. If a port has a `problem`, it is not open, and the ingress proxy keeps trying to open
- * it.
+ * The status of each HTTP port. A `problem` means that the port could not be opened. The ingress proxy keeps retrying.
  */
 export interface HttpStatus {
   readonly listeners: readonly { readonly port: number; readonly address?: string; readonly problem?: string }[];
@@ -53,8 +53,8 @@ export interface DataplaneOptions {
   readonly resolver: Resolver;
   readonly loadHttp: (budget: ConnectionBudget) => Promise<HttpServer>;
   /**
-   * Starts the worker thread that forwards Services whose traffic all goes through the userspace proxy. Called when the
-   * first such Service appears. If this option is absent, these Services are forwarded on the main thread.
+   * Starts the worker thread for Services that are forwarded entirely in userspace. Called when the first such Service
+   * appears. If this option is absent, these Services are forwarded on the main thread.
    */
   readonly startThread?: ((budget: SharedBudget) => Promise<TcpRelays>) | undefined;
   readonly clock: Clock;
@@ -80,6 +80,7 @@ interface PrivateSocket {
 interface LiveListener {
   readonly frontend: string;
   listener: Listener;
+  /** The listener's sockets by audience: "/outsiders" for clients outside the cluster, and "" for all other clients. */
   readonly relays: Map<Relay["audience"], PrivateSocket>;
   /** The listener's nftables elements. They are not programmed if another listener serves the same address and port. */
   elements: readonly Element[];
@@ -272,10 +273,10 @@ export class Dataplane {
   }
 
   /**
-   * Updates the endpoints of the open sockets, and returns the sockets that are no longer needed. The `idle` sockets
-   * belong to deleted listeners, and the caller closes them once the kernel stops redirecting to them. The `takenOver`
-   * sockets belong to listeners whose traffic is now forwarded another way. They stay open a little longer, to accept
-   * connections that were just redirected.
+   * Updates the endpoints of the open sockets, and returns the sockets that are no longer needed:
+   * - `orphanedSockets` belong to deleted listeners. The caller closes them once the kernel stops redirecting to them.
+   * - `supersededSockets` belong to listeners whose traffic now takes another path. They stay open a little longer, to
+   *   accept connections that were just redirected.
    */
   async #replaceEndpoints(wantedListeners: ReadonlyMap<string, Listener>) {
     const lastPicks: Promise<number>[] = [];
@@ -292,6 +293,7 @@ export class Dataplane {
       const relays = listener === undefined ? [] : relaysOf(listener, this.#kernelForwards === true);
       for (const [audience, socket] of liveListener.relays) {
         const wantedRelay = relays.find((relay) => relay.audience === audience);
+        // `inside` lists the endpoints for clients inside the cluster.
         const fallbackEndpoints = listener?.inside ?? listener?.endpoints ?? [];
         lastPicks.push(socket.relay.setTargets(targetsOf(listener, wantedRelay?.endpoints ?? fallbackEndpoints)));
         if (
@@ -328,11 +330,13 @@ export class Dataplane {
   }
 
   #kernelView(state: ProxyState): KernelView {
+    // `keptPorts` belong to host processes and are not forwarded. `ownEndpoints` are the endpoint IPs on this node.
+    // `names` holds the DNS records.
     const { serviceCidr, otherClusterIps = [], clusterCidr, keptPorts = [], ownEndpoints = [], names, http } = state;
     const elementGroups = new Map<string, readonly Element[]>();
     const servedFrontends = new Set<string>();
     for (const { frontend, listener, elements } of this.#listeners.values()) {
-      // If two listeners claim one frontend, the first one in key order that has endpoints wins.
+      // If several listeners have the same frontend, use the first listener (in key order) that has endpoints.
       if (servedFrontends.has(frontend)) continue;
       const isServed = listener.endpoints.length > 0 || (listener.inside?.length ?? 0) > 0;
       if (isServed) servedFrontends.add(frontend);
@@ -492,7 +496,7 @@ function frontendKey({ protocol, frontend, otherPorts }: Listener): string {
   return `${addressAndPort}/${protocol}`;
 }
 
-/** Whether `old` has an endpoint that `now` lacks. */
+/** Whether any endpoint of `old` is missing from `current`. */
 function hasRemovedEndpoint(old: Listener, now: Listener | undefined): boolean {
   const currentKeys = new Set([...(now?.endpoints ?? []), ...(now?.inside ?? [])].map(endpointKey));
   return [...old.endpoints, ...(old.inside ?? [])].some((endpoint) => !currentKeys.has(endpointKey(endpoint)));

@@ -21,7 +21,10 @@ import { TlsKeyStore } from "./tls_key_store.ts";
 /** When the log of changes exceeds this size, the full state is rewritten. */
 const maxChangeLogBytes = 1024 * 1024;
 
-/** The proxy's directory: the control socket, the last state and its change log, ports, the PID file and the log. */
+/**
+ * The proxy's directory. It contains the control socket, the last state and its change log, the saved port numbers, the
+ * PID file and the log.
+ */
 export class ProxyDirectory {
   readonly path: string;
   #changeLogBytes = 0;
@@ -50,12 +53,15 @@ export class ProxyDirectory {
     chmodSync(this.path, 0o700);
   }
 
-  /** Reads the saved state. Returns undefined if there is none, or if it is unusable, which is logged. */
+  /**
+   * Reads the saved state. Returns undefined if the file is missing or unusable. An unusable file also logs a warning.
+   */
   readState(log: Log): ProxyState | undefined {
     const path = join(this.path, "state.json");
     if (!existsSync(path)) return undefined;
     try {
       const saved: unknown = JSON.parse(readFileSync(path, "utf8"));
+      // `changesIn` is the number of the change log that belongs to this state.
       const { changesIn: changeLogNumber } = object(saved, "state");
       if (typeof changeLogNumber === "number") this.#changeLogNumber = changeLogNumber;
       const state = this.#readChanges().reduce(applyStateChange, checkState(saved));
@@ -66,7 +72,10 @@ export class ProxyDirectory {
     }
   }
 
-  /** Reads the changes since state.json. A last line without a newline was never acknowledged, and is ignored. */
+  /**
+   * Reads the changes that were logged after state.json was written. If the last line has no newline, its write was
+   * interrupted. That change was never acknowledged, so it is ignored.
+   */
   #readChanges(): StateChange[] {
     const path = this.#changeLogPath;
     const lines = existsSync(path) ? readFileSync(path, "utf8").split("\n").slice(0, -1) : [];
@@ -90,8 +99,8 @@ export class ProxyDirectory {
   }
 
   /**
-   * Saves the full state and starts a new change log. TLS private keys go to `TlsKeyStore` instead, to keep them off
-   * the disk.
+   * Saves the full state and starts a new change log. TLS private keys are left out of the file and saved in
+   * `TlsKeyStore`, which keeps them off the disk.
    */
   writeState(state: ProxyState): void {
     const previousLogPath = this.#changeLogPath;
@@ -124,7 +133,8 @@ export class ProxyDirectory {
           Array.isArray(entry) && typeof entry[0] === "string" && Number.isInteger(entry[1]) && entry[1] < 65536,
       );
     } catch {
-      // Saved ports are optional. Without them, UDP flows only take longer to recover after a restart.
+      // The saved ports are optional. The only effect of losing them is that UDP flows recover more slowly after a
+      // restart.
       return [];
     }
   }

@@ -40,7 +40,9 @@ export class HealthChecks {
     }
   }
 
-  /** Yields each health check node port together with the local port that nftables redirects it to. */
+  /**
+   * Yields a pair for each health check: its node port, and the local port to which nftables redirects the node port.
+   */
   *ports(): Iterable<readonly [nodePort: number, privatePort: number]> {
     for (const [port, { listener }] of this.#servers) yield [port, listener.port];
   }

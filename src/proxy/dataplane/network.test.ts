@@ -23,6 +23,7 @@ const hasIptables = spawnSync("iptables", ["--version"]).status === 0;
 const hasConntrack = spawnSync("conntrack", ["--version"]).status === 0;
 
 const tag = process.pid.toString(36);
+/** The names of three network namespaces: the node, a pod and a client outside the cluster. */
 const [host, pod, outside] = [`wpxh${tag}`, `wpxp${tag}`, `wpxo${tag}`];
 const tool = join(import.meta.dirname, "testdata/net_tool.ts");
 const proxyMain = join(import.meta.dirname, "testdata/proxy_main.ts");
@@ -31,8 +32,8 @@ const namespaceArgs = (namespace: string) => ["netns", "exec", namespace, proces
 const proxyCommand = ["ip", ...namespaceArgs(host), proxyMain, "data-plane"];
 
 /**
- * Waits for a condition. The timeout is long, because most conditions start a process and depend on the proxy's next
- * periodic check.
+ * Waits for a condition. The timeout is long, because evaluating a condition often spawns a process, and some
+ * conditions become true only at the proxy's next periodic check.
  */
 const until = (condition: () => boolean) => untilWithin(condition, 20, 60_000);
 
@@ -50,12 +51,15 @@ describeBoth("the proxy in network namespaces, forwarding in the %s (needs root,
   const usesKernel = forwardingPath === "kernel";
   let directory = "";
   const children: ChildProcess[] = [];
-  /** Proxies that outlive the process that started them. */
+  /** The PIDs of detached proxy processes, which `afterAll` kills. */
   const pids: number[] = [];
   let link: ProxyConnection;
   let generation = 0;
 
-  /** Starts a tool in a namespace and waits for its first line. */
+  /**
+   * Starts net_tool.ts in a namespace and waits for its first line of output. Its commands "keep" and "keep-udp" run a
+   * client that keeps one socket open.
+   */
   async function start(namespace: string, ...args: string[]): Promise<RunningProcess> {
     const running = new RunningProcess(spawn("ip", [...namespaceArgs(namespace), tool, ...args], { stdio: "pipe" }));
     children.push(running.child);
@@ -100,6 +104,7 @@ describeBoth("the proxy in network namespaces, forwarding in the %s (needs root,
     frontend: { type: "nodePort", port },
     endpoints,
   });
+  // Builds a proxy state. Setting `relay` on a listener forces its traffic through the userspace proxy.
   const stateOf = (listeners: Listener[]) =>
     proxyState({
       generation: ++generation,
@@ -205,6 +210,7 @@ describeBoth("the proxy in network namespaces, forwarding in the %s (needs root,
     const hostPortListener = (address: string): Listener => ({
       key: `default/pod:${address}.8099/TCP/host`,
       protocol: "TCP",
+      // The type "clusterIP" stands for any single address.
       frontend: { type: "clusterIP", address, port: 8099 },
       endpoints: [web],
     });
@@ -222,6 +228,7 @@ describeBoth("the proxy in network namespaces, forwarding in the %s (needs root,
     const state = stateOf([...defaultListeners, nodePort(6379, "TCP", [web])]);
     await link.apply(state);
     expect(request(host, "tcp", "127.0.0.1", 6379)).toBe("web hello");
+    // `keptPorts` lists the sockets of host processes, whose traffic the proxy must not redirect.
     const keptPorts = [{ protocol: "TCP", address: "127.0.0.1", port: 6379 }] as const;
     await link.apply({ ...state, generation: ++generation, keptPorts });
     expect(request(host, "tcp", "127.0.0.1", 6379)).toBe("local hello");
@@ -245,6 +252,7 @@ describeBoth("the proxy in network namespaces, forwarding in the %s (needs root,
       execFileSync("ip", [...namespaceArgs(from), tool, "lookup", server, name], { encoding: "utf8" }).trim();
     const members = Array.from({ length: 100 }, (_, n) => ({ address: `10.42.0.${n + 100}` }));
     const ports = [{ name: "", protocol: "tcp", port: 80 }];
+    // The records of the cluster DNS server.
     const names = {
       domain: "cluster.local",
       addresses: ["10.43.0.53", "10.42.0.1"],
@@ -306,7 +314,8 @@ describeBoth("the proxy in network namespaces, forwarding in the %s (needs root,
       "10.43.0.9 . tcp . 80 . 0 : 10.42.0.5 . 8081",
     ];
     expect(changedTable).toBe(usesKernel ? table.replace(before, after) : table);
-    // Adding endpoints does not re-create the table either, which would take a second with thousands of Services.
+    // Adding endpoints must not re-create the table, because that takes a second with thousands of Services. A
+    // re-created table would have a new handle.
     const handle = () => /# handle \d+/.exec(nft(host, "-a", "list", "table", "ip", "wherry-proxy-10.43.0.0-16"))?.[0];
     const originalHandle = handle();
     await apply(vip(9, 80, "TCP", [web, { ...web, port: 8081 }, { ...web, port: 8082 }]), ...defaultListeners.slice(1));
@@ -433,7 +442,7 @@ describeBoth("the proxy in network namespaces, forwarding in the %s (needs root,
       // Simulate a PID file from an earlier release, which has no directory ID.
       const pidFile = join(copy, "proxy.pid");
       if (!isOriginalRemoved) writeFileSync(pidFile, readFileSync(pidFile, "utf8").split(" ").slice(0, 2).join(" "));
-      // The original disk may already have been removed from the host.
+      // Simulate a move to a new disk, after which the original directory no longer exists.
       if (isOriginalRemoved) renameSync(directory, `${directory}.gone`);
       directory = copy;
       link = await connect();
@@ -485,7 +494,7 @@ describeBoth("the proxy in network namespaces, forwarding in the %s (needs root,
       link.close();
       const control = await connectControl(join(directory, "control.sock"), realClock);
       await control.request({ type: "retire" });
-      // Wait longer than the 5 s that a retired proxy keeps serving once its successor has started.
+      // Wait longer than the 5 s handover period, to show that this period begins only once the successor has started.
       await sleep(realClock, 5500);
       expect(request(pod, "tcp", "10.43.0.9", 80)).toBe("web hello");
       link = await connect();
@@ -556,8 +565,9 @@ describeBoth("the proxy in network namespaces, forwarding in the %s (needs root,
   );
 
   /**
-   * Waits for the two accept rules (for private ports, and for endpoints on the host), and checks that they are not
-   * duplicated. A reachable Service would not prove that they exist, because traffic forwarded to a pod skips INPUT.
+   * Waits for the proxy's two accept rules in the INPUT chain, and checks that a further update does not duplicate
+   * them. One rule is for the userspace proxy's sockets, and the other is for endpoints on the host. A test request
+   * cannot replace this check, because traffic that is forwarded to a pod skips INPUT.
    */
   async function untilAcceptRulesExist(rules: () => string): Promise<void> {
     const ruleCount = () => rules().match(/wherry-proxy/g)?.length ?? 0;
@@ -586,7 +596,8 @@ describeBoth("the proxy in network namespaces, forwarding in the %s (needs root,
   test.skipIf(spawnSync("iptables-legacy", ["--version"]).status !== 0)(
     "Services work behind an iptables-legacy firewall that drops INPUT traffic (needs iptables-legacy)",
     async () => {
-      // The legacy tables have one host-wide lock, which the proxy takes as soon as the first rule exists.
+      // `--wait` is needed because iptables-legacy has one host-wide lock. The proxy competes for that lock as soon as
+      // the first rule exists.
       const runIptables = (...args: string[]) => ip("netns", "exec", host, "iptables-legacy", "--wait", ...args);
       runIptables("-A", "INPUT", "-i", "lo", "-j", "ACCEPT");
       runIptables("-A", "INPUT", "-m", "conntrack", "--ctstate", "ESTABLISHED,RELATED", "-j", "ACCEPT");

@@ -1,7 +1,7 @@
 /**
- * Remembers the local port of the userspace proxy's socket for each frontend (a Service address and port). A frontend
- * should get the same port again after a restart, because conntrack keeps sending an existing UDP flow's datagrams to
- * the old port.
+ * Remembers the private port of each frontend. A frontend is a Service address and port. nftables redirects its traffic
+ * to the private port, where the userspace proxy listens. The private port should stay the same after a restart,
+ * because conntrack keeps sending existing UDP flows there.
  */
 export class PrivatePorts {
   readonly #ports: Map<string, number>;

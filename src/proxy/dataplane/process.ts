@@ -21,7 +21,10 @@ import { bunUdp, nodeUdp } from "./relay/udp_sockets.ts";
 import { takeOver } from "./takeover.ts";
 
 export interface ProxyProcessOptions {
-  /** An absolute path. The directory is created if it does not exist. */
+  /**
+   * The absolute path of the directory for the proxy's state, logs and control socket. It is created if it does not
+   * exist.
+   */
   readonly directory: string;
   /** The version of the executable. */
   readonly version: string;
@@ -49,11 +52,11 @@ export interface ProxyProcessOptions {
 }
 
 /**
- * How long to keep accepting connections after the next proxy process has started, which gives the kernel's rules time
- * to switch to that process.
+ * How long this proxy keeps accepting connections after its successor has started. The successor needs this time to
+ * point the nftables rules at its own sockets.
  */
 const handoverMs = 5000;
-/** How long a proxy that is being replaced waits for the next proxy process to start. */
+/** How long this proxy waits for its successor to start, which can take seconds on a slow host. */
 const successorTimeoutMs = 20_000;
 
 /** Runs the proxy until the process should exit. Throws if the proxy cannot start. */
@@ -137,8 +140,8 @@ export async function runProxyProcess(options: ProxyProcessOptions): Promise<voi
   };
 
   /**
-   * Waits until the next proxy process is serving, which it signals by creating its control socket, and then for
-   * `handoverMs`. Starting can take seconds on a slow host.
+   * Waits until the successor has created its control socket, which shows that it is serving. Then waits another
+   * `handoverMs`.
    */
   const waitForSuccessor = async () => {
     const deadlineMs = clock.monotonicMs() + successorTimeoutMs;
@@ -169,6 +172,7 @@ export async function runProxyProcess(options: ProxyProcessOptions): Promise<voi
       case "status":
         return { status: dataplane.status };
       case "figures":
+        // "figures" is the control protocol's name for the HTTP metrics.
         return { figures: dataplane.httpMetrics };
       case "apply":
         return applyAndSave(request.state, () => directory.writeState(request.state));
@@ -184,7 +188,7 @@ export async function runProxyProcess(options: ProxyProcessOptions): Promise<voi
         isStopping = true;
         log.info("shutting down", { drainMs: request.drainMs, removeRules: request.removeRules });
         await dataplane.stop({ removeRules: request.removeRules });
-        // Defer this until the response has been sent.
+        // Start draining only after the response has been sent.
         clock.schedule(0, () => drainAndExit(request.drainMs));
         return {};
       case "retire":
@@ -192,7 +196,7 @@ export async function runProxyProcess(options: ProxyProcessOptions): Promise<voi
         isStopping = true;
         log.info("handing over to a new proxy", { connections: dataplane.status.connections });
         dataplane.stopMaintainingRules();
-        // Defer this until the response has been sent on the control socket.
+        // Close the control socket only after the response has been sent.
         clock.schedule(0, () => {
           hasHandedOver = true;
           control.close();

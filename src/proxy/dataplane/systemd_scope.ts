@@ -1,6 +1,6 @@
 /**
  * Builds a command that runs the proxy in a transient systemd scope (systemd.scope(5)), outside its parent's cgroup.
- * Without a scope, stopping the parent's unit would kill the proxy, even though it runs in a separate session.
+ * Without a scope, stopping the parent's unit would kill the proxy. A separate session (setsid) does not prevent that.
  */
 
 export interface Command {

@@ -8,9 +8,11 @@ const handoverTimeoutMs = 3000;
 const pollMs = 20;
 
 /**
- * Replaces the old proxy process after the data directory has been copied. Does nothing unless `proxyDirectory` is a
- * copy and the original's proxy is still running. If the old proxy responds on its control socket, it hands over as in
- * an upgrade and keeps its connections. Otherwise, for example if the original directory is gone, it is killed.
+ * Replaces the old proxy process when Wherry starts from a copy of its data directory. Does nothing unless the proxy of
+ * the original directory is still running.
+ *
+ * The old proxy is first asked to retire, as in an upgrade: it makes way for the new proxy, but keeps serving its open
+ * connections. If it does not respond, for example because its directory was deleted, it is killed.
  */
 export async function takeOver(
   proxyDirectory: ProxyDirectory,

@@ -28,7 +28,7 @@ describe("private keys", () => {
   });
 
   test("are stored in an in-memory file system with owner-only permissions", () => {
-    // The first directory is normally on disk, and the second in memory.
+    // The store should skip the first directory, which is normally on disk, and use /dev/shm.
     const store = new TlsKeyStore("of-this-test", [proxyPath, "/dev/shm"]);
     store.save({ listeners: [], certificates: [{ hosts: [], certificate: "c", key: "secret" }] });
     const keyDirectory = "/dev/shm/wherry-proxy/of-this-test";

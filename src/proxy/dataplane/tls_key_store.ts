@@ -32,7 +32,7 @@ export class TlsKeyStore {
       directory === undefined ? undefined : join(directory, "wherry-proxy", directoryId.replace(/\W/g, "-"));
   }
 
-  /** Stores the keys, and returns the state without them, which is safe to write to disk. */
+  /** Stores the private keys. Returns a copy of the state that has no keys and is therefore safe to write to disk. */
   save(state: HttpState): HttpState {
     if (state.certificates.length === 0) this.remove();
     else if (this.#directory !== undefined) {
@@ -64,7 +64,7 @@ export class TlsKeyStore {
     try {
       rmdirSync(dirname(this.#directory));
     } catch {
-      // Another proxy on this host still has keys there.
+      // The parent directory still contains the keys of another proxy on this host.
     }
   }
 

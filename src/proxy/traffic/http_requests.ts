@@ -3,7 +3,8 @@ import type { HttpMetrics } from "../http_metrics.ts";
 import type { ProxyLink } from "../state.ts";
 
 /**
- * Wraps the link to the proxy process, and calls `observe` with the HTTP configuration of each state that is applied.
+ * Wraps the link to the proxy process. Whenever a proxy state is applied, `observe` is called with its HTTP
+ * configuration.
  */
 export function withHttpObserver(link: ProxyLink, observe: (http: HttpState | undefined) => void): ProxyLink {
   return {

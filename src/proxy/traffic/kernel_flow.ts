@@ -45,6 +45,7 @@ export function parseKernelFlow(payload: Uint8Array): KernelFlow | undefined {
 }
 
 function parseTuple(view: DataView, tuple: number) {
+  // The innermost attribute types are CTA_IP_V4_SRC (1), CTA_IP_V4_DST (2) and CTA_PROTO_DST_PORT (3).
   const from = attributeOffset(view, [tuple, addressesAttribute, 1]);
   const to = attributeOffset(view, [tuple, addressesAttribute, 2]);
   const port = attributeOffset(view, [tuple, protocolAttribute, 3]);
@@ -52,13 +53,13 @@ function parseTuple(view: DataView, tuple: number) {
   return { from: view.getUint32(from), to: view.getUint32(to), port: view.getUint16(port) };
 }
 
-/** Returns the byte count from a counters attribute, or 0 if byte accounting is off. */
+/** Returns the byte count (CTA_COUNTERS_BYTES = 2) from a counters attribute, or 0 if byte accounting is off. */
 function bytesIn(view: DataView, counters: number): number {
   const at = attributeOffset(view, [counters, 2]);
   return at === undefined ? 0 : Number(view.getBigUint64(at));
 }
 
-/** The offset of a nested attribute's value. */
+/** Returns the offset of a nested attribute's value. `path` lists the attribute types, outermost first. */
 function attributeOffset(view: DataView, path: readonly number[]): number | undefined {
   let [at, end] = [headerBytes, view.byteLength];
   for (const wanted of path) {

@@ -27,7 +27,10 @@ export class NodeTrafficCollector {
   #sampler: Sampler | undefined;
   #expiryTimer: Timer | undefined;
   #sampling: Promise<NodeTraffic> | undefined;
-  /** When the last sample finished. Infinity while a sample is in progress, so that only one runs at a time. */
+  /**
+   * The time at which the last sample finished. It is Infinity while a sample is in progress, which makes `report`
+   * reuse that sample instead of starting another.
+   */
   #lastSampleEndMs = Number.NEGATIVE_INFINITY;
 
   constructor(options: NodeTrafficOptions) {

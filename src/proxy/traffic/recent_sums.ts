@@ -11,7 +11,7 @@ export class RecentSums {
     this.#windowMs = windowMs;
   }
 
-  /** Records the values that were added between `fromMs` and `toMs`. */
+  /** Records how much each key's value increased between `fromMs` and `toMs`. */
   add(fromMs: number, toMs: number, added: ReadonlyMap<string, number>): void {
     this.#intervals.push({ fromMs, toMs, added });
     while ((this.#intervals[0]?.toMs ?? toMs) < toMs - this.#windowMs) this.#intervals.shift();

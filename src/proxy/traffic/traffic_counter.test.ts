@@ -30,11 +30,11 @@ test("counts only the application connections that this node is responsible for"
     "10.42.2.7 10.42.1.5",
     "192.0.2.99 192.0.2.11 10.42.2.7",
     "192.0.2.11 10.43.0.9 10.42.2.7",
-    // A probe, a connection between servers, and a connection to the internet.
+    // The next three are not counted: a kubelet probe, a connection between servers, and a connection to the internet.
     "10.42.1.1 10.42.1.5",
     "192.0.2.12 192.0.2.11",
     "10.42.1.5 198.51.100.1",
-    // This connection goes through the userspace proxy.
+    // This connection goes through the userspace proxy, so its endpoint is unknown.
     "10.42.1.5 10.43.0.10 169.254.43.1",
   ];
   await counter.sample(inBatches(...flows.map((addresses, id) => flow(id, addresses))), 0);

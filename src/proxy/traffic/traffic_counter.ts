@@ -19,7 +19,9 @@ export interface TrafficNetworks {
 
 export const retentionMs = 120_000;
 
-/** A "call" is a source and a destination. Connections are grouped by call. */
+/**
+ * A source and a destination. Connections are grouped by path, and the report lists the groups in its `calls` field.
+ */
 type Call = Omit<NodeTraffic["calls"][number], "connections" | "bytes">;
 
 interface CountedCall {
@@ -87,6 +89,8 @@ function flowClassifier(networks: TrafficNetworks): (flow: KernelFlow) => Call |
   return ({ from, to, port, replyFrom }) => {
     const isForwarded = to !== replyFrom;
     const isFromPod = isPod(from) && !isHost(from);
+    // Count a pod's connection only if the pod is on this node. Count any other connection only if this node forwarded
+    // it.
     if (isFromPod ? !isLocalPod(from) : !isForwarded) return undefined;
     const endpoint = isPod(replyFrom) ? formatAddress(replyFrom) : undefined;
     if (endpoint === undefined && !isService(to)) return undefined;

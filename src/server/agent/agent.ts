@@ -92,8 +92,8 @@ async function startComponents(flagConfig: Config, env: ServerEnv, lifecycle: Li
     epoch: `${bootId} ${identity.settings.clusterUid}`,
   });
   const failure = rejection.promise.then((error) => cache.clear().then(() => error));
-  // Wait for a server's response, because a rejected agent must not start pods from its cache. If no server is
-  // reachable, startup continues after a few seconds.
+  // Wait until a server accepts or rejects this agent, because a rejected agent must not start pods from its cache. If
+  // no server is reachable, startup continues after a few seconds.
   const serverOrError = await Promise.race([failure, pool.preferredServer().catch(() => undefined)]);
   if (serverOrError instanceof ConfigError) throw serverOrError;
   void failure.then(env.onFatalError);
@@ -163,8 +163,8 @@ function agentAccess(pool: ServerPool, cache: OfflineCache, settings: AgentSetti
 }
 
 /**
- * Calls another node through a server. During a volume move, only the server that runs the move permits the call, so
- * each server is tried in turn.
+ * Calls another node through a server, trying each server until one permits the call. This is needed during a volume
+ * move, when only the server that runs the move gives permission.
  */
 async function callThroughServer(
   pool: ServerPool,
@@ -223,8 +223,8 @@ async function syncWithCluster(
 }
 
 /**
- * Identifies this host to the servers, which use the ID to detect clones. Two running processes never have the same ID:
- * they would have to share a data directory, which is locked.
+ * Returns an ID for this host. The servers use it to detect a clone: another host with a copy of this agent's data
+ * directory. Two agents on one host also get different IDs, because each locks its own data directory.
  */
 function hostIdOf({ dataDir, nodeIp }: Config, bootId: string): string {
   return createHash("sha256").update(`${bootId} ${nodeIp} ${dataDir}`).digest("hex").slice(0, 32);

@@ -1,4 +1,7 @@
-/** Where an agent keeps its files. */
+/**
+ * The paths of an agent's files, and checks that a data directory is not reused in another role. An agent is a worker
+ * node without a store. A witness is a Raft voter that stores no data.
+ */
 import { createHash } from "node:crypto";
 import { agentStateFile } from "../../additions/wherry_api/cluster/agent_state.ts";
 import type { Disk } from "../../env/disk.ts";

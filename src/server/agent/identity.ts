@@ -1,6 +1,6 @@
 /**
  * Stores the agent's key, certificate and cluster settings in its data directory. Joins a cluster to obtain the
- * certificate and the settings.
+ * certificate and the settings, which together are called the "grant".
  */
 
 import { z } from "zod";
@@ -21,8 +21,8 @@ type IdentityEnv = Pick<Env, "disk" | "pki" | "clock" | "log" | "httpClient">;
 
 const AgentState = z.object({ version: z.literal(1), nodeName: z.string(), settings: AgentSettings });
 /**
- * The timeout for joining again in order to regain the permission to serve Ingresses. If no server responds in time,
- * the agent starts without that permission.
+ * An agent gives up its permission to serve Ingresses when it runs with ingress disabled, and must join again to get it
+ * back. This is the timeout for that join. If it expires, the agent starts without the permission.
  */
 const regainTimeoutMs = 10_000;
 const probeTimeoutMs = 3000;

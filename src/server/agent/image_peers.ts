@@ -13,6 +13,10 @@ export interface ImagePeersOptions extends Pick<Env, "clock"> {
   request(url: string, signal: AbortSignal): Promise<Response>;
 }
 
+/**
+ * A server's description of an image that it can provide. `content` is the image's content digest, and `isPublic` means
+ * that the image was pulled without credentials.
+ */
 const Offer = z.object({
   id: z.string(),
   isPublic: z.boolean(),

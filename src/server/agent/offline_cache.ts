@@ -25,7 +25,10 @@ export interface OfflineCacheOptions extends Pick<Env, "disk" | "log"> {
 /** Identifies the object that an entry caches. The entry is retained while a pod needs that object. */
 const ObjectRef = z.object({ plural: z.string(), namespace: z.string(), name: z.string() });
 type ObjectRef = z.infer<typeof ObjectRef>;
-/** The content of a cache file. `object` is null if the server responded with NotFound. */
+/**
+ * The content of a cache file. `subject` identifies the cached object, and `object` is null if the server responded
+ * with NotFound.
+ */
 const Entry = z.object({ epoch: z.string(), subject: ObjectRef, object: z.unknown() });
 
 interface IndexEntry {
@@ -75,7 +78,10 @@ function entryOf({ verb, resource: { plural }, namespace = "", name = "", subres
   return isRead && cachedResources.has(plural) ? { subject, file: fileOf(subject) } : undefined;
 }
 
-/** Wraps the kubelet's transport. The kubelet must list and watch only the pods of this node through it. */
+/**
+ * Wraps the kubelet's transport with the cache. Every pod list or watch sent through it must select only this node's
+ * pods.
+ */
 export class OfflineCache implements Transport {
   readonly #transport: Transport;
   readonly #options: OfflineCacheOptions;
@@ -150,8 +156,8 @@ export class OfflineCache implements Transport {
     } catch (error) {
       const items = isUnavailable(error) ? await this.#runExclusive(() => this.#cachedPods()) : undefined;
       if (!isUnavailable(error)) throw error;
-      // No pods are cached, so the request must wait for a server. Set `limit`, which makes pool_transport.ts wait for
-      // a connection. A limit of 0 still returns all pods.
+      // No pods are cached, so repeat the request and wait for a server. The transport (pool_transport.ts) waits for a
+      // connection only if a request has a `limit`. So set a limit of 0, which means unlimited.
       if (items === undefined)
         return this.#recordPods(await this.#transport.send({ ...call, query: { ...query, limit: "0" } }, signal));
       this.#isListStale = true;
@@ -210,7 +216,10 @@ export class OfflineCache implements Transport {
       if (plural === "persistentvolumeclaims") return namespacePods.some(({ claims }) => claims.has(name));
       if (plural === "persistentvolumes")
         return entries.some(([, entry]) => entry.volumeName === name && isNeeded(entry.subject));
+      // Pod and token entries both use the pod's UID as their name.
       if (plural === "tokens") return namespacePods.some((pod) => pod.name === name);
+      // A Service list (which has an empty name) is needed while its namespace has pods. All other entries are always
+      // kept.
       return plural !== "services" || name !== "" || namespacePods.length > 0;
     };
     await this.#remove(entries.flatMap(([file, { subject }]) => (isNeeded(subject) ? [] : [file])));

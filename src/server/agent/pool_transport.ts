@@ -12,7 +12,7 @@ import type { ConnectedServer, ServerPool } from "./server_pool.ts";
 const serverFailures: ReadonlySet<number> = new Set([503, 504, 507]);
 
 /**
- * An HTTP client that sends every request through one server's tunnel. `rewrite` can change the path, but not the
+ * An HTTP client that sends every request through one server's tunnel. `rewritePath` can change the path, but not the
  * query.
  */
 export function tunnelClient({ tunnel }: ConnectedServer, rewrite = (path: string) => path): HttpClient {
@@ -33,8 +33,8 @@ export function poolTransport(pool: ServerPool, userAgent: string, rewrite?: (pa
     httpTransport({ http: tunnelClient(server, rewrite), server: server.url, userAgent });
   return {
     async send(call, signal) {
-      // Only informers send paged lists. Wait for a connection instead of failing, so that the informer does not back
-      // off.
+      // A request with a `limit` is an informer's list. Let it wait for a connection instead of failing, so that the
+      // informer does not back off.
       if (call.query?.limit !== undefined) await pool.untilConnected(signal ?? new AbortController().signal);
       const server = await pool.preferredServer();
       try {

@@ -15,7 +15,10 @@ export interface ServerPoolOptions extends Pick<Env, "clock" | "random" | "log" 
   readonly serve: TunnelOptions["serve"];
   /** Identifies this host to the servers, which use the ID to detect cloned hosts. It is sent as an HTTP header. */
   readonly hostId: string;
-  /** Called if a server reports that this agent was removed from the cluster, or that it is a clone. */
+  /**
+   * Called if a server reports that this agent was removed from the cluster, or that another host is already connected
+   * as this agent.
+   */
   onRejected(error: StatusError): void;
 }
 

@@ -77,8 +77,8 @@ export async function openAgentHub(
     return admin;
   };
   const records = new NodeRecords(datastore, registry);
-  // With an external etcd, a server that is down has no URL and therefore no node record. It still has a reachability
-  // state, so check that too.
+  // `isReachable` is defined for every known server. Check it as well as `records`, because with an external etcd, a
+  // server that is down has no record.
   const isServer = (name: string) =>
     name === nodeName || records.get(name)?.role === "server" || datastore.servers.isReachable(name) !== undefined;
   const podCidrs = new PodCidrs({ registry, client, clusterCidr: config.clusterCidr, isServer });
@@ -127,7 +127,8 @@ export async function openAgentHub(
         config,
       });
       const hostGate = new HostGate({ ...env, registry, tunnels });
-      // Do not look for an agent if the name belongs to a server or a witness, because that lookup needs a quorum.
+      // Skip the agent removal if the name belongs to a server or a witness (a Raft voter without data). Looking up an
+      // agent needs a quorum, which the cluster may not have.
       const removeAgent = async (name: string) =>
         (records.get(name)?.role ?? "agent") === "agent" && enrollment.remove(name);
       const routeSecrets = new RouteSecrets({
@@ -165,8 +166,8 @@ export async function openAgentHub(
               servers: tunnels.serversOf(name),
               ...(clone && { clone: { address: clone.address, refusedAt: clone.refusedAt } }),
             })),
-          // An earlier release may have let a server or a witness take an agent's name. In that case, remove only the
-          // agent.
+          // Try to remove an agent first. Earlier releases allowed a server or a witness to have the same name as an
+          // agent, and in that case only the agent is removed.
           async remove(name) {
             if (!(await withStatusErrors(removeAgent(name)))) await members.remove(name);
           },

@@ -54,8 +54,10 @@ export class Enrollment {
   async join(request: AgentJoinRequest): Promise<AgentGrant> {
     const { datastore, client, ca, log } = this.#options;
     const { nodeName: name, publicKeyPem: publicKey } = request;
+    // This throws if a node runs a release that is too old to support agents.
     await useFormat(client, "agents");
-    // Check the key before any write, so that an unusable key does not reserve the name.
+    // Validate the key by issuing a throwaway certificate, so that a request with an unusable key does not reserve the
+    // name.
     await this.issueCertificate({ name, id: "", publicKeyPem: publicKey }).catch((cause: unknown) => {
       throw badRequest("publicKeyPem is not a usable public key", cause);
     });
@@ -80,8 +82,8 @@ export class Enrollment {
     const stored = await registry.read(name);
     if (stored !== undefined) {
       const record = { ...stored.record, ingress };
-      // The record may belong to another agent. Servers of earlier releases do not lock names, so that agent may have
-      // just joined through such a server.
+      // A different key means that another agent has just taken this name. That can happen despite `claimName`, if the
+      // other agent joined through a server of an earlier release, which does not lock names.
       if (record.publicKeyPem !== publicKeyPem) throw busyError();
       if (ingress !== stored.record.ingress && !(await registry.replace(stored, record))) throw busyError();
       return record;

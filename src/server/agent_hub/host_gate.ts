@@ -1,6 +1,7 @@
 /**
  * Ensures that only one host at a time can connect as a given agent, so that a clone (a host with a copy of the agent's
- * data directory) runs no pods. See ../records/DESIGN.md.
+ * data directory) runs no pods. The admitted host is saved in the agent's record, and is called the "recorded host".
+ * See ../records/DESIGN.md.
  */
 import { rfc3339, sleep } from "../../env/clock.ts";
 import type { Env } from "../../env/env.ts";
@@ -21,12 +22,15 @@ export interface HostGateOptions extends Pick<Env, "clock" | "log"> {
  * sent before the probe, so it does not prove that the host is alive.
  */
 const inTransitMs = 1000;
-/** How long a probe lasts: enough for a ping after `inTransitMs`, and well below the agent's dial timeout. */
+/**
+ * How long to wait for data from a connected host, to see whether it is alive. This is long enough for a ping to arrive
+ * after `inTransitMs`, and well below the agent's dial timeout.
+ */
 const probeMs = 4500;
 const probeStepMs = 100;
 /**
- * How long a host has to connect and to appear in the store. The time starts when this server starts, or when the host
- * is admitted.
+ * How long the recorded host has to connect before another host may replace it. The period begins when this server
+ * starts, or when that host is admitted.
  */
 const connectGraceMs = 5000;
 /**
@@ -75,14 +79,17 @@ export class HostGate {
     if (stored.record.host?.id === host.id) return;
     if (stored.record.host?.id !== recordedHost?.id) throw recordChangedError;
     const isRecorded = await registry.replace(stored, { ...stored.record, host }).catch((error: unknown) => {
-      // A full disk must not keep a rebooted agent from starting its pods.
+      // Admit the host even if the store's disk is full, because a rebooted agent must still be able to start its pods.
       if (error instanceof StoreError && error.code === "NoSpace") return true;
       throw error;
     });
     if (!isRecorded) throw recordChangedError;
   }
 
-  /** Waits until this server's tunnels to other hosts of the agent close. Throws 409 if one of those hosts is alive. */
+  /**
+   * If another host is connected to this server as the same agent, waits up to `probeMs` for its tunnels to close.
+   * Throws 409 if that host proves to be alive, because `host` is then a clone.
+   */
   async #probe(agent: AgentRecord, host: AgentHost): Promise<void> {
     const { tunnels, clock } = this.#options;
     const probeStartMs = clock.monotonicMs();

@@ -19,8 +19,8 @@ const tunnelsPrefix = `${prefix}tunnels/`;
  */
 const agentClaimsPrefix = `${prefix}cidrs/`;
 /**
- * The key prefix for the pod CIDR claims of nodes that are not agents. It is a separate prefix, because older versions
- * would never delete these claims.
+ * The key prefix for the pod CIDR claims of nodes that are not agents. They are kept apart from the agents' claims,
+ * because older releases delete an agent's claim only together with the agent, and so would never delete these.
  */
 const nonAgentClaimsPrefix = `${prefix}claims/`;
 const retryMs = 1000;
@@ -41,7 +41,7 @@ const AgentRecord = z.looseObject({
   joinedAt: z.string(),
   /** The only host that may open tunnels as this agent. */
   host: AgentHost.optional(),
-  /** The last host that was rejected as a clone because `host` was connected. */
+  /** The last host that tried to connect as this agent while `host` was still connected, and was therefore rejected. */
   clone: AgentHost.extend({ refusedAt: z.string() }).optional(),
 });
 export type AgentRecord = z.infer<typeof AgentRecord>;
@@ -62,7 +62,10 @@ export interface PodCidrClaim {
   readonly modRevision: number;
 }
 
-/** Maps each connected agent to its host ID. The ID is undefined if the server's release does not check hosts. */
+/**
+ * Maps each agent that is connected to one server to its host ID. The ID is undefined if that server's release does not
+ * record host IDs.
+ */
 export type ConnectedAgents = ReadonlyMap<string, string | undefined>;
 
 /** The stored list of the agents that are connected to one server. `hosts[i]` is the host ID of `agents[i]`. */
@@ -79,7 +82,10 @@ export async function readAgent(store: Store, name: string): Promise<StoredAgent
   return kv && { record: AgentRecord.parse(JSON.parse(decodeText(kv.value))), modRevision: kv.modRevision };
 }
 
-/** Returns transaction conditions that pass if the CIDR is unclaimed, or if its only claim is `staleClaim`. */
+/**
+ * Returns transaction conditions that pass if the CIDR is unclaimed, or if its only claim is `staleClaim`, which a
+ * removed node left behind.
+ */
 function unclaimedConditions(podCidr: string, staleClaim: PodCidrClaim | undefined): Compare[] {
   return [
     { key: keyBytes(agentClaimsPrefix + podCidr), target: "create", result: "=", operand: 0 },
@@ -93,8 +99,8 @@ function unclaimedConditions(podCidr: string, staleClaim: PodCidrClaim | undefin
 }
 
 /**
- * An in-memory copy of the agents' keys, which may lag behind the store. Only the methods whose names start with `read`
- * query the store itself. The methods throw StoreError.
+ * An in-memory copy of the agent data in the store. It may lag behind the store. Only the methods whose names start
+ * with `read` query the store itself. The methods throw StoreError.
  */
 export class AgentRegistry {
   readonly #store: Store;

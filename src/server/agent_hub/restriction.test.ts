@@ -7,8 +7,8 @@ import { holdAnnotation } from "../../kinds/storage/volume_hold.ts";
 import { AgentRestriction, type AgentRestrictionOptions } from "./restriction.ts";
 
 /**
- * A fake `client.get`. The holder of a replicated volume is the node with its primary copy. The agent is the holder of
- * the volume named "own", and the server n1 is the holder of all other volumes.
+ * A fake `client.get`. The "holder" of a replicated volume is the node with its primary copy, and the "standby" stores
+ * its replica. The agent under test, "worker", holds the volume named "own". The server n1 holds all other volumes.
  */
 const get = async (_: unknown, { name }: { name: string }) => replicatedVolume(name === "own" ? "worker" : "n1");
 const restriction = new AgentRestriction({ client: () => ({ get }) } as unknown as AgentRestrictionOptions);
@@ -91,6 +91,8 @@ describe("an agent's write to its own replicated volume", () => {
   });
 });
 
+// A "group" is a set of volumes that change their holder together. A "promotion" is such a change, and its `followers`
+// are the group's other volumes.
 describe("an agent's write to the group or promotion field of its own volume", () => {
   const group = ["foreign", "own", "pv"];
   const promotion = (volume: string) => ({ from: "n1", at: "", kind: "switchover", followers: [{ volume }] });
@@ -129,6 +131,7 @@ describe("an agent's write to the group or promotion field of its own volume", (
   );
 });
 
+// The hold annotation blocks pods from using a volume during a move or a restore. It is unrelated to the holder.
 test("an agent can resize its local volume, but cannot change its hold annotation, node or path", async () => {
   const old = localVolume("worker");
   expect(await update(old, localVolume("worker", { capacity: { storage: "2Gi" } }))).toBe("allowed");

@@ -51,7 +51,10 @@ export interface AgentRestrictionOptions extends Pick<AddressesInUse, "serverNam
 
 type Volume = Observed<PersistentVolume>;
 type Claim = Observed<PersistentVolumeClaim>;
-/** Why the request is rejected, as the end of a sentence that begins with the agent's name. */
+/**
+ * Why the request is rejected, or undefined if it is allowed. The text follows the agent's name in the error, as in
+ * `agent "a" cannot delete claims`.
+ */
 type Problem = string | undefined;
 
 const hostnameLabel = "kubernetes.io/hostname";
@@ -71,8 +74,8 @@ export class AgentRestriction implements AdmissionPlugin {
   }
 
   /**
-   * Removes stale entries from the annotation that lists which taints the agent may remove. This runs on Node writes by
-   * any user, so that the annotation changes in the same write as the taints.
+   * Removes stale entries from the declared-taints annotation, which lists the taints that the agent may remove. This
+   * runs for every Node write, not only an agent's, so that the annotation changes together with the taints.
    */
   mutate(request: AdmissionRequest): void {
     const { kind, object, identity } = request;
@@ -171,6 +174,7 @@ export class AgentRestriction implements AdmissionPlugin {
         .map(({ metadata, status }) => ({
           name: metadata.name,
           addresses: status.addresses ?? [],
+          // A "roaming" node may be behind NAT, so its source address can differ from its Node addresses.
           roamingSourceAddress:
             metadata.annotations?.[roamingAnnotation] === "true"
               ? registry.get(metadata.name)?.host?.address
@@ -198,6 +202,7 @@ export class AgentRestriction implements AdmissionPlugin {
       return "can only create a replicated volume without a standby, a group or a promotion";
     const claim = await this.#find(persistentVolumeClaimKind, { namespace, name });
     if (claim !== undefined && claim.metadata.uid === uid && selectedNodeOf(claim) === agent) return undefined;
+    // Without an existing claim, allow only a volume that the image of one of the agent's Compose services declares.
     const service = imageVolumeOf(volume)?.service ?? "";
     const isForImageVolumePath =
       name.startsWith(`${service}.`) && this.#options.index.runsComposeService(agent, namespace, service);
@@ -294,8 +299,9 @@ function volumeProblem(agent: string, volume: Volume | undefined, old: Volume): 
   });
   if (!isStoredOn(agent, old) && !equalJson([metadataOf(volume), volume.spec], [metadataOf(old), old.spec]))
     return "can only report a conflict on another node's volume";
-  // Agents must not change the hold annotation. That annotation allows the volume to move to another node, and it lists
-  // pods that an administrator's command will create.
+  // Agents must not change the hold annotation, which marks a move or restore in progress. While it is set, the API
+  // allows the volume's node to change. It also contains pod manifests, which are later created with an administrator's
+  // rights.
   if (volume.metadata.annotations?.[holdAnnotation] !== old.metadata.annotations?.[holdAnnotation])
     return "cannot change the hold on a volume";
   const isSame = equalJson({ ...volume.spec, capacity: null }, { ...old.spec, capacity: null });
@@ -303,8 +309,8 @@ function volumeProblem(agent: string, volume: Volume | undefined, old: Volume): 
 }
 
 /**
- * Whether the update only sets the state to Conflict, and comes from the standby or the requested node. Other nodes may
- * not report a conflict, because it stops pods from starting.
+ * Whether the update only sets the state to Conflict, and comes from the standby or from the node that was requested as
+ * the next holder. Other nodes may not report a conflict, because a conflict stops pods from starting.
  */
 function isConflictReport(agent: string, before: ReplicaRecord | undefined, after: ReplicaRecord | undefined): boolean {
   if (before === undefined || after?.state !== "Conflict") return false;

@@ -26,6 +26,7 @@ export class RouteReferences {
     return this.#upToDateRoutes().refersTo(resource, namespace, name);
   }
 
+  /** Returns a Secret together with the part of its data that the routes use. */
   async usedSecret(namespace: string, name: string): Promise<ReturnType<ObservedRoutes["usedSecret"]>> {
     await this.#upToDateRoutes().secretsLoaded();
     return this.#upToDateRoutes().usedSecret(namespace, name);
@@ -40,6 +41,7 @@ export class RouteReferences {
   #upToDateRoutes(): ObservedRoutes {
     if (this.#isStale) {
       this.#isStale = false;
+      // Called for its side effect: computing the routes records which objects they refer to.
       this.#routes.routes();
     }
     return this.#routes;

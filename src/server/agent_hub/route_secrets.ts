@@ -1,7 +1,7 @@
 /**
- * Serves the Secrets of Ingresses and Gateways to agents, with only the data that the routes use. Agents of every
- * release read these Secrets at the standard API paths, where the API would deny the request. This handler therefore
- * intercepts those paths.
+ * Serves the Secrets of Ingresses and Gateways to agents, filtered to the data that the routes use. Agents request
+ * these Secrets at the standard API paths, but are not authorized to read them in full. This handler therefore
+ * intercepts the requests before they reach the API.
  */
 import { jsonResponse, streamResponse } from "../../api/http/respond.ts";
 import { pullStream } from "../../api/http/streams/pull_stream.ts";
@@ -19,7 +19,7 @@ export interface RouteSecretsOptions {
   /** Returns the index of the objects that routes refer to, or undefined while no agent serves Ingresses. */
   references(): RouteReferences | undefined;
   servesIngress(agent: string): boolean;
-  /** Whether a pod of the agent uses the Secret, so that the agent may read all of it. */
+  /** Whether a pod on the agent uses the Secret, according to a cache. If so, the agent may read the whole Secret. */
   isForPod(agent: string, namespace: string, name: string): boolean;
 }
 
@@ -67,7 +67,7 @@ export class RouteSecrets {
 
   /**
    * Whether a pod on the agent uses the Secret, and so needs all of its data. Falls back to listing the pods, because
-   * the index may lag, and a new pod must not start with a reduced Secret.
+   * the cache may lag, and a new pod must not start with a filtered Secret.
    */
   async #isUsedByPod({ agent, namespace, name }: Target): Promise<boolean> {
     const { client, isForPod } = this.#options;

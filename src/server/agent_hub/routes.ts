@@ -86,7 +86,7 @@ export function withAgentRoutes(api: HttpHandler, options: AgentRoutesOptions): 
     return registry.onChange(check);
   };
 
-  /** Calls `revoke` once the agent's record changes to another host. Returns a function that unsubscribes. */
+  /** Calls `revoke` once a host other than `hostId` is admitted as this agent. Returns a function that unsubscribes. */
   const onReplaced = ({ name, host: initialHost }: AgentRecord, hostId: string, revoke: () => void) => {
     let lastHostId = initialHost?.id;
     const check = () => {
@@ -152,7 +152,10 @@ function toErrorResponse(error: unknown): Response {
   throw error;
 }
 
-/** Wraps a streaming response, so that its body ends when the `revoke` callback given to `subscribe` is called. */
+/**
+ * Wraps a streaming response so that it can be ended early. `subscribe` receives a `revoke` function that ends the
+ * body, and must return a function that unsubscribes.
+ */
 function revocableResponse(response: Response, subscribe: (revoke: () => void) => () => void): Response {
   const reader = (response.body ?? new ReadableStream<Uint8Array>()).getReader();
   const cancel = () => void reader.cancel().catch(() => undefined);

@@ -1,6 +1,6 @@
 /**
- * Tracks the tunnels that agents have opened to this server, and finds another server for an agent that is not
- * connected to this one.
+ * Tracks the tunnels that agents have opened to this server. If an agent has no tunnel here, finds another server that
+ * can reach the agent.
  */
 import { sleep } from "../../env/clock.ts";
 import type { Env } from "../../env/env.ts";
@@ -66,7 +66,7 @@ export class AgentTunnels {
     return this.#tunnels.get(agent) ?? [];
   }
 
-  /** Whether a reachable server has a tunnel to the agent from a host other than `hostId`. */
+  /** Whether a host other than `hostId` is connected as this agent, to any reachable server. */
   hasOtherHost(agent: string, hostId: string): boolean {
     const { registry, nodeName } = this.#options;
     const otherServers = this.serversOf(agent).filter((server) => server !== nodeName);
@@ -91,8 +91,8 @@ export class AgentTunnels {
   /** The URL of another server that can reach the agent. */
   forwardUrl(agent: string): string | undefined {
     const { registry, servers, nodeName } = this.#options;
-    // While the store lists this server as connected to the agent, other servers forward requests here. Forwarding them
-    // again could create a loop.
+    // Do not forward while the store still lists this server as connected to the agent. Other servers then forward
+    // their requests here, so forwarding again could create a loop.
     if (registry.tunnelsOf(nodeName).has(agent)) return undefined;
     const server = this.serversOf(agent).find((name) => name !== nodeName);
     return server === undefined ? undefined : servers.urlOf(server);

@@ -10,8 +10,8 @@ import { isNotFound, StatusError } from "../../kinds/meta/status_error.ts";
 import { replicaRecordOf } from "../../kinds/storage/replicated.ts";
 
 /**
- * Maps an operation that a server runs on an agent to the operations that the agent may call meanwhile, for the same
- * volume.
+ * The temporary permissions of an agent during a volume move. For example, while a server runs "move-copy" on an agent,
+ * that agent may call "move-read" on other nodes for the same volume.
  */
 const delegatedOperations: ReadonlyMap<string, readonly string[]> = new Map([
   ["move-copy", ["move-read"]],
@@ -29,7 +29,9 @@ const ReplicaRequest = z.object({ volume: z.string() });
 
 export class AgentVolumeCalls {
   readonly #client: () => Client;
-  /** The requests that this server is running on agents, if their operation is a key of `delegatedOperations`. */
+  /**
+   * This server's in-flight requests to agents. Only operations listed as keys of `delegatedOperations` are tracked.
+   */
   readonly #running = new Set<NodeOperationRequest>();
 
   /** `client` has an administrator's rights. */

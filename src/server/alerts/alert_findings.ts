@@ -100,6 +100,7 @@ export async function alertFindings(sources: FindingSources): Promise<Finding[]>
   const applications = { ...workloads, pods: pods.items, jobs: jobs.items };
   const disks = await Promise.all(nodes.items.map(({ metadata: { name } }) => nodeDiskFindings(name, sources)));
   return [
+    // Leave out the findings about failing pods, because `applicationFindings` reports failures per application.
     ...clusterFindings(snapshot).filter(({ id }) => id !== "PodFails" && id !== "PodsFail"),
     ...applicationFindings(applications),
     ...(await reachabilityFindings(client, applications, clock.now())),
@@ -120,7 +121,8 @@ async function backupState(client: Client, nowMs: number): Promise<ClusterSnapsh
     return state.success ? { problem: backupProblem(state.data, nowMs), state: state.data } : undefined;
   } catch (error) {
     if (!isNotFound(error)) throw error;
-    // There is no backup state yet. Check the Secret, because a schedule may exist that has not run yet.
+    // There is no backup state yet, but a schedule may exist that has not run. Return "none" (backups are not
+    // configured) only if the schedule's Secret is missing too.
     const hasSchedule = await client.get(secretKind, scheduleObject).then(
       () => true,
       () => false,
@@ -191,6 +193,7 @@ async function nodeDiskFindings(node: string, { kubelets, clock }: FindingSource
     const { fs } = Summary.parse(await response?.json()).node;
     if (fs === undefined) return [];
     const { availableBytes, capacityBytes, inodes, inodesFree } = fs;
+    // The path is a placeholder, which is replaced with the node's name in the message below.
     const info = { path: "/var/lib", sizeBytes: capacityBytes, availableBytes, inodes, freeInodes: inodesFree };
     return diskFindings(info).map((finding) => ({
       ...finding,

@@ -12,6 +12,7 @@ import { simulate } from "../../sim/simulation.ts";
 import { runAlerts } from "./alert_loop.ts";
 
 const minuteMs = 60_000;
+/** `to` lists the alert targets. `alive` configures a heartbeat: a periodic request to an external monitor. */
 const settings = `
 name: harbour
 to:
@@ -122,7 +123,7 @@ test("still writes the legacy severity field in webhook payloads and in the stor
     const { data } = await harness.cluster.client.get(configMapKind, alertsObject);
     const [alert] = JSON.parse(data?.["state.json"] ?? "{}").alerts;
     expect(Object.keys(alert).sort()).toEqual(["command", "finding", "gravity", "key", "risk", "sinceMs", "told"]);
-    // `told` records when each target was last notified, and `gravity` is the legacy name of `severity`.
+    // `told` records when each target was last notified.
     expect(Object.values(alert.told)[0]).toEqual({ atMs: expect.any(Number), gravity: "high" });
   }));
 
@@ -137,8 +138,8 @@ test("retries an unreachable target without delaying the other targets", () =>
     expect(await harness.problem()).toBe("webhook at hooks.example.com: hooks.example.com does not respond");
     const events = harness.cluster.api.stored(eventKind).map(({ reason, count }) => [reason, count]);
     expect(events).toEqual([["AlertNotSent", 1]]);
-    // The alert is first sent after three minutes. The heartbeat (the requests to the host "alive") stops after ten
-    // more minutes of failures.
+    // The first delivery fails after three minutes. After ten more minutes of failures, the loop deliberately stops its
+    // heartbeats to alive.example.com, so that the external monitor raises an alarm.
     const heartbeatCount = harness.requestsTo("alive").length;
     expect(heartbeatCount).toBeGreaterThanOrEqual(2);
     expect(heartbeatCount).toBeLessThanOrEqual(4);

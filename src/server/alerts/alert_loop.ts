@@ -1,4 +1,7 @@
-/** The alert loop, which runs on the leader and executes the decisions of alerts/plan.ts. */
+/**
+ * The alert loop, which runs on the leader and executes the decisions of alerts/plan.ts. It reads its settings from a
+ * Secret, and saves its state (the "report") in a ConfigMap of the same name.
+ */
 import { type DeliveryContext, sendHeartbeat } from "../../additions/alerts/deliver.ts";
 import { mergeFindings, withTargets } from "../../additions/alerts/plan.ts";
 import { type AlertReport, readReport, reportData, testAlertAnnotation } from "../../additions/alerts/report.ts";
@@ -81,6 +84,7 @@ class AlertLoop {
     if (settings === undefined) return this.#write();
     await this.#startTest(secret, settings);
     await this.#recordDeliveries(secret, settings);
+    // `settings.for` is how long a problem must last before an alert is sent.
     if (clock.monotonicMs() - this.#lastEvaluationMs < Math.min(evaluationIntervalMs, settings.for)) return;
     const findings = await this.#options.findings();
     // Stop if this server lost leadership while it collected the findings.
@@ -91,6 +95,7 @@ class AlertLoop {
     this.#report = { ...this.#report, state };
     await this.#waitBriefly(this.#notifier.startDueDeliveries(state, settings));
     await this.#recordDeliveries(secret, settings);
+    // Skip the heartbeat while deliveries keep failing, so that the external monitor raises an alarm.
     if (!this.#notifier.isStuck()) void this.#sendHeartbeat(settings, secret);
   }
 
@@ -131,7 +136,7 @@ class AlertLoop {
   /** Sends the test message that `wherry alerts test` requested, if any. */
   async #startTest(secret: Observed<Secret>, settings: AlertSettings): Promise<void> {
     const testId = secret.metadata.annotations?.[testAlertAnnotation];
-    // `testResult.asked` is the ID of the request for the last test message.
+    // `testResult.asked` is the ID of the last completed test.
     if (testId === undefined || testId === this.#report.testResult?.asked || testId === this.#startedTestId) return;
     this.#startedTestId = testId;
     const testDelivery = this.#notifier.sendTest(settings).then((results) => {

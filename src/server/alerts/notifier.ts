@@ -23,8 +23,8 @@ interface Delivery {
 
 const [minBackoffMs, maxBackoffMs] = [30_000, 600_000];
 /**
- * How long a target may fail before the heartbeat stops. Stopping the heartbeat makes the external monitor raise an
- * alarm.
+ * How long deliveries to a target may fail before the failure counts as persistent. The alert loop then stops sending
+ * heartbeats to the user's external monitor, which makes that monitor raise an alarm.
  */
 const stuckAfterMs = 600_000;
 

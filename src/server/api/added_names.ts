@@ -27,7 +27,7 @@ export async function saveAddedNames(disk: Disk, dataDir: string, names: readonl
   await disk.writeFileAtomic(pathOf(dataDir), new TextEncoder().encode(names.join("\n")), { mode: 0o600 });
 }
 
-/** Calls the callback with the names when they are first known, and after each change, until `signal` is aborted. */
+/** Calls `onChange` with the initial names, and again after each change, until `signal` is aborted. */
 export async function watchAddedNames(
   client: Client,
   { clock, random, log }: Env,

@@ -57,6 +57,7 @@ test("a node with a full disk keeps running its pods and reporting their status"
   await simulate(1, async (sim) => {
     const { first, second, client, run, until, statusOf, isReady, nodeStatus } = await startWithFullDisk(sim);
     const servers = await membersAt(first, sim);
+    // `tolerates` is the number of further server failures that the cluster can survive.
     expect(servers).toMatchObject({ tolerates: 0, hasQuorum: true });
     const emptySnapshot = {
       nodes: [],

@@ -19,8 +19,8 @@ export interface ApiFailoverOptions extends Pick<Env, "clock" | "log"> {
 }
 
 /**
- * The timeout of a request to another server. It is longer than that server's quorum timeout, so that the caller
- * receives that server's more specific error.
+ * The timeout of a request to another server. It is longer than a server waits for a quorum, so that a lost quorum is
+ * reported as such instead of as a timeout.
  */
 const requestTimeoutMs = 15_000;
 const checkEveryMs = 1000;
@@ -49,8 +49,8 @@ export class ApiFailover {
   }
 
   /**
-   * Until `signal` is aborted, closes the open watches whenever this node fails over or back. Informers then reopen
-   * their watches on the right server.
+   * Closes the open watches whenever this node switches to another server's API or back to its own. Informers then
+   * reopen their watches on the right server. Runs until `signal` is aborted.
    */
   async run(signal: AbortSignal): Promise<void> {
     const { servers, clock, log } = this.#options;

@@ -206,8 +206,8 @@ function firstAddress(cidr: string): string {
 }
 
 /**
- * Writes the kubeconfig, unless the existing file already matches `access`. Needless writes are avoided because users
- * edit the file, and because the disk may be full.
+ * Writes the kubeconfig, unless the existing file already matches `kubeconfigOptions`. Needless writes are avoided
+ * because users edit the file, and because the disk may be full.
  */
 async function writeKubeconfig(disk: Disk, path: string, access: KubeconfigOptions): Promise<void> {
   if ((await disk.exists(path)) && kubeconfigMatches(new TextDecoder().decode(await disk.readFile(path)), access))

@@ -51,7 +51,10 @@ export interface ApiServer {
   readonly takeoverClient: Client;
   /** Resolves when the default RBAC roles are up to date, or when updating them has failed. */
   readonly defaultRolesReady: Promise<void>;
-  /** A client for a Wherry component, acting as that user. Uses another server while this server's disk is full. */
+  /**
+   * Returns a client for a Wherry component, which acts as the user `name`. The client uses another server while this
+   * server's disk is full.
+   */
   clientOf(name: string, group?: string): Client;
   /**
    * A client for a component that runs on the leader. Its writes are rejected once another leadership term has begun.
@@ -128,7 +131,8 @@ export async function openApiServer(
   const requestMetrics = new ClientMetrics(clock, `${config.nodeIp}:${config.httpsListenPort}`);
   const failover = new ApiFailover({ ...env, servers, rpc });
   lifecycle.run("api failover", failover.run(lifecycle.stopSignal));
-  // Load the token signing keys now. If the disk fills up later, they could not be read in order to verify a token.
+  // Preload the token signing keys. They cannot be read from the store once the disk is full, but tokens must still be
+  // verified then.
   core.authentication.keys.load().catch(() => undefined);
   const clientOf = (name: string, group?: string) => {
     const local = inProcessTransport(

@@ -24,7 +24,7 @@ export interface CallerRoute {
 
 export interface CallerRoutesEnv extends Env {
   /**
-   * A parser for user-supplied files that runs in a child process. Absent in the simulator, which parses them
+   * Parses the files that a user wants to deploy, in a child process. Absent in the simulator, which parses them
    * in-process.
    */
   readonly readDeployInput?: Reader;

@@ -26,8 +26,8 @@ const responseTimeoutMs = 3000;
 const cachedRead = { resourceVersion: "0" };
 
 /**
- * Queries every node, and returns the traffic between workloads. `isVisible` returns whether the client may see the
- * pods of a namespace.
+ * Queries every node, and returns the traffic between workloads. `isVisible` returns whether the requesting user may
+ * see the pods of a namespace.
  */
 export async function clusterTraffic(
   { client, kubelets, clock }: ClusterTrafficOptions,
@@ -54,6 +54,7 @@ export async function clusterTraffic(
   const reports = results.flatMap(({ report }) => report ?? []);
   const objects = { pods: pods.items, services: services.items, controllers: [...replicaSets.items, ...jobs.items] };
   return {
+    // `seconds` is the length of the measurement period, and `calls` lists the traffic flows.
     seconds: Math.max(0, ...reports.map(({ seconds }) => seconds)),
     calls: resolveTrafficFlows(reports, objects, isVisible),
     // `silent` lists the nodes that sent no report.

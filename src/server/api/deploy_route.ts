@@ -28,6 +28,7 @@ export function deployRoute(options: Omit<DeployServiceOptions, "findSource">) {
     const url = new URL(request.url);
     const action = /([\w-]+)\/?$/.exec(url.pathname)?.[1] ?? "";
     const caller = { name: identity.name, api };
+    // The client may choose an ID for its run, so that it can reconnect to the run later.
     const id = url.searchParams.get(runParameter) ?? "";
     if (!/^[\w-]{0,64}$/.test(id)) throw badRequest(`${runParameter} must be at most 64 letters, digits and hyphens`);
     const respond = (run: Run) => streamResponse(run.stream(), [], "application/x-ndjson");

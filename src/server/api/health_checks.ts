@@ -3,7 +3,10 @@ import type { Store } from "../../store/store.ts";
 
 export interface HealthState {
   readonly store: Pick<Store, "status">;
-  /** A function that describes the external etcd's problem, if it has one. Undefined if the embedded store is used. */
+  /**
+   * Returns why the external etcd is unhealthy, or undefined if it is healthy. The function itself is undefined if the
+   * embedded store is used.
+   */
   readonly externalEtcdProblem: (() => string | undefined) | undefined;
   /** True while the RBAC roles are being loaded. Requests wait until loading has finished. */
   isLoadingRoles(): boolean;

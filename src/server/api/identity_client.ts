@@ -11,7 +11,7 @@ export interface IdentityClientOptions {
   readonly userAgent?: string | undefined;
   /** The source IP in the audit log (default: 127.0.0.1). */
   readonly address?: string | undefined;
-  /** The client's address, if `address` is that of the ingress proxy. */
+  /** The original client's address. Set only if the request came through the ingress proxy. */
   readonly forwardedFor?: string | undefined;
   /** When aborted, all further requests fail and the open streams end. */
   readonly signal?: AbortSignal | undefined;

@@ -30,8 +30,8 @@ export async function serveKubelet(
   const handler = createKubeletHandler({
     nodeName: config.nodeName,
     authenticate(request, peer) {
-      // Reject agent nodes. Only the API port checks whether an agent was removed from the cluster, and agents do not
-      // need the kubelet port.
+      // Reject agents (worker nodes), because this port does not check whether an agent has been removed from the
+      // cluster. Agents do not need this port anyway.
       if (isAgent(peer)) throw unauthorizedError();
       return authenticate(request, peer);
     },

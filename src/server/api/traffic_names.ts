@@ -48,6 +48,8 @@ export function resolveTrafficFlows(
       ...(requests === 0 ? {} : { requestsPerSecond: requests }),
     });
   };
+  // A report covers `seconds` seconds. `calls` lists the connections, and `requests` counts the HTTP requests from
+  // outside to each Service.
   for (const { seconds, calls, requests } of reports) {
     const rate = (count: number) => (seconds === 0 ? 0 : count / seconds);
     for (const call of calls) {
@@ -101,8 +103,8 @@ class WorkloadIndex {
   }
 
   /**
-   * Returns the workload that served the connections. If the pod is gone, returns the workload that the Service selects
-   * now.
+   * Returns the workload that served the connections. If the endpoint's pod no longer exists, falls back to the
+   * workload that the destination Service currently selects.
    */
   targetOf({ to, endpoint }: ConnectionStats): NamedPeer | undefined {
     const service = this.#services.get(to);

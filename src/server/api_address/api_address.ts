@@ -116,12 +116,13 @@ export async function startApiAddress(
         const atMs = clock.monotonicMs();
         if (mac !== holderCheck.mac) holderCheck = { mac, atMs: Number.NEGATIVE_INFINITY, failures: 0 };
         const current = holderCheck;
-        // Check that the holder serves this cluster's API. Retry soon after the first failure, because the holder may
-        // be a server that was shutting down.
+        // Verify that the host that holds the address serves this cluster's API. Retry soon after the first failure,
+        // because that host may be a server that was shutting down.
         if (atMs - current.atMs < (current.failures === 1 ? 2 * requestTimeoutMs : verifyHolderEveryMs)) return;
         current.atMs = atMs;
         checkUrlResponds(`https://${address}:${config.httpsListenPort}/cacerts`).then(
           () => {
+            // The host is verified, so never check it again.
             current.atMs = Number.POSITIVE_INFINITY;
             current.failures = 0;
           },

@@ -1,4 +1,7 @@
-/** Decides which server holds the floating API address. DESIGN.md has the rules. */
+/**
+ * Decides which server holds the floating API address, a virtual IP that moves between the servers. The "holder" is the
+ * host that has the address configured. DESIGN.md has the rules.
+ */
 import { type Clock, sleep } from "../../env/clock.ts";
 import { describeError, type Log } from "../../env/log.ts";
 import type { FloatingAddressLink } from "./link.ts";
@@ -11,7 +14,7 @@ export interface ElectionOptions {
   readonly ownAddress: string;
   /** Returns the IP addresses of the other servers. */
   otherAddresses(): readonly string[];
-  /** True if this server may be able to serve writes, and false if it is known that it cannot. */
+  /** Returns false if this server is known to be unable to serve writes, and true otherwise. */
   isEligible(): boolean;
   /** Resolves when this server has completed a linearizable read, which proves that it can reach a quorum. */
   confirmOwnQuorum(): Promise<unknown>;
@@ -23,7 +26,7 @@ export interface ElectionOptions {
 
 const tickMs = 200;
 const confirmEveryMs = 400;
-/** How long the address must have no holder before the server of rank 0 takes it. */
+/** How long the address must have no holder before the server with the highest priority (`rank` 0) takes it. */
 const takeAfterMs = 600;
 /** A server whose last quorum-confirmed read is older than this may be partitioned from the others. */
 const staleQuorumMs = 800;
@@ -58,9 +61,9 @@ function shouldHold(state: ElectionState): boolean {
   const { rank, serverCount, sinceQuorumMs, conflicts } = state;
   if (!state.isEligible || sinceQuorumMs > quorumTimeoutMs) return false;
   if (!state.isHolding) return state.isOnNetwork && state.unclaimedMs >= takeAfterMs + rank * tickMs;
-  // If two servers hold the address, each tolerates a different number of conflicts, so only one of them gives it up. A
-  // server that has recently reached a quorum tolerates more than one that has not. If both or neither have reached a
-  // quorum, the server with the lower rank tolerates more.
+  // If two servers hold the address, only one of them must release it. Each server therefore tolerates a different
+  // number of conflicting polls. Servers that have recently reached a quorum keep the address longest. Ties go to the
+  // lower rank.
   const conflictsAllowedByRank = 2 * (serverCount - 1 - rank);
   return (
     conflicts <= (sinceQuorumMs < staleQuorumMs ? conflictsAllowedByRank + 2 * serverCount - 1 : conflictsAllowedByRank)
@@ -106,14 +109,15 @@ export async function runElection(options: ElectionOptions, signal: AbortSignal)
     if (localAddress.isHeld && isEligible && sinceQuorumMs >= staleQuorumMs) otherQuorum.runIfDue(nowMs);
     const { holderMac, sawOtherHost } = link.poll(!localAddress.isHeld && unclaimedTicks > 0 ? otherAddresses : []);
     if (sawOtherHost) neighbourSeenMs = nowMs;
-    // Count polls instead of elapsed time, so that a process that was paused listens for a holder again before it takes
-    // the address.
+    // Count polls instead of elapsed time. Otherwise, a process that resumes after a pause would take the address
+    // without first listening for a holder.
     unclaimedTicks = holderMac === undefined && !localAddress.isHeld ? unclaimedTicks + 1 : 0;
     if (unclaimedTicks === 0) unclaimedSinceMs = nowMs;
     conflicts = holderMac !== undefined && localAddress.isHeld ? conflicts + 1 : 0;
     if (holderMac !== undefined) options.onHolderDetected(holderMac);
     const wantsAddress = shouldHold({
       isHolding: localAddress.isHeld,
+      // This server is also ineligible if it has lost contact with the quorum while another server has not.
       isEligible: isEligible && otherQuorum.lastSuccessMs - ownQuorum.lastSuccessMs < staleQuorumMs,
       rank: otherAddresses.filter((other) => other < ownAddress).length,
       serverCount: otherAddresses.length + 1,

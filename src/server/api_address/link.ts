@@ -3,8 +3,8 @@ export interface FloatingAddressLink {
   /** Why this host cannot announce the address, or undefined if it can. */
   whyCannotAnnounce(): Promise<string | undefined>;
   /**
-   * Adds the address to this host, or extends its lifetime. The address expires unless this is called at least once a
-   * second.
+   * Adds the address to this host, or extends its lifetime. The address expires unless this method is called at least
+   * once a second.
    */
   addOrRenew(): Promise<void>;
   /** Removes the address from this host, even if an earlier process added it. */

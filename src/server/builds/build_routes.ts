@@ -67,21 +67,23 @@ export async function serveBuild(options: BuildRouteOptions, request: Request, i
   return streamResponse(events, [], "application/x-ndjson");
 }
 
-/** Passes a piece of the build context to the node that runs the build. */
+/** Forwards one chunk of the uploaded Docker build context to the node that runs the build. */
 export async function serveContext(options: BuildRouteOptions, request: Request, identity: Identity) {
   const namespace = authorizedNamespace(options, request, identity);
   const piece = await readJson(request, ContextPiece, bodyOptions);
   const { searchParams } = new URL(request.url);
   const [id, node] = [searchParams.get("id"), searchParams.get("node")];
   if (!id || !node) throw badRequest('the parameters "id" and "node" of the upload event are required');
-  // The node that builds counts the piece itself.
+  // Count the forwarded bytes towards the next memory garbage collection. If the build runs on this node, the build's
+  // own handler counts them instead.
   if (node !== options.nodeName) options.collectTransferGarbage?.(piece.data.length);
   const body = { id, user: identity.name, namespace, piece };
   return jsonResponse(200, await options.caller.call(node, writeContext, body, { signal: request.signal }));
 }
 
 /**
- * Streams the events of `work` as JSON lines. No backpressure is needed, because the node limits the size of the log.
+ * Streams the events of `work` as JSON lines. No backpressure is needed, because the node that runs the build limits
+ * the size of the build log.
  */
 function eventStream(
   { clock, stopSignal }: BuildRouteOptions,

@@ -1,4 +1,7 @@
-/** Connects the node's side of builds to its Docker, its disks and its operations. */
+/**
+ * Sets up image builds on a node: creates the build queue and caches, and implements the RPC operations that servers
+ * call.
+ */
 import type { BuilderHost } from "../../additions/builds/node/builder.ts";
 import { BuiltImages } from "../../additions/builds/node/built_images.ts";
 import { BuildCaches } from "../../additions/builds/node/cache.ts";
@@ -21,11 +24,13 @@ import type { Config } from "../config/config.ts";
 import type { ServerEnv } from "../server_env.ts";
 
 export interface NodeBuilds {
-  /** Each handler validates its request. */
+  /** The RPC handlers, by operation name. Each handler validates its own request body. */
   readonly operations: Readonly<
     Record<BuildOperationName, (body: unknown, context: OperationContext<unknown>) => Promise<unknown>>
   >;
+  /** Streams a built image as an archive. */
   archive(body: unknown, signal: AbortSignal): Promise<AsyncIterable<Uint8Array>>;
+  /** Frees memory or disk space by stopping the running build or deleting the build caches. */
   readonly reclaim: BuildQueue["reclaim"];
 }
 
@@ -87,6 +92,7 @@ export async function openNodeBuilds(
       "build-context": async (body) => {
         const { piece, ...sender } = writeContext.request.parse(body);
         await queue.write(sender, piece);
+        // Count the received bytes towards the next memory garbage collection.
         env.collectTransferGarbage?.(pieceBytes);
         return {};
       },

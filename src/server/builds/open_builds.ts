@@ -1,4 +1,4 @@
-/** The build routes of a server. Their code is loaded when the first build is requested. */
+/** A server's HTTP routes for image builds. Their code is loaded when the first build is requested. */
 import type { ApiServer } from "../api/api_server.ts";
 import type { CallerRoute } from "../api/caller_routes.ts";
 import type { Config } from "../config/config.ts";

@@ -1,4 +1,4 @@
-/** Registers a node's build operations. Their code and schemas are loaded when the first one is called. */
+/** Registers a node's RPC operations for image builds. Their code and schemas are loaded on the first call. */
 import { z } from "zod";
 import type { NodeCaller, OperationHandlers } from "../../additions/rpc/operation.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
@@ -13,7 +13,7 @@ export interface BuildDependencies {
   readonly handlers: OperationHandlers;
   readonly caller: NodeCaller;
   readonly runtime: ContainerRuntime;
-  /** Returns undefined until the kubelet runs. */
+  /** Returns the service that transfers images between nodes, or undefined until the kubelet runs. */
   images(): ImageExchange | undefined;
 }
 
@@ -43,6 +43,7 @@ export function startBuilds(
     );
     return builds;
   };
+  // Accept any value here, because the lazily loaded handlers validate the requests.
   const anyValueSchema = z.unknown();
   const definition = {
     allowed: "servers",

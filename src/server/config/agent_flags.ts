@@ -30,7 +30,8 @@ export function checkAgentSettings(
   const serverGroupSettings = groups
     .filter(({ title }) => serverGroups.includes(title))
     .flatMap(({ settings }) => settings)
-    // Allow this flag on an agent, because agents also use a watchdog to fence themselves.
+    // --watchdog-device is in a server-only group, but agents need it too: their watchdog resets the host if its pods
+    // cannot be stopped before a volume fails over.
     .filter(({ name }) => name !== "watchdog-device");
   for (const name of givenSettingNames) {
     if (clusterSettings.includes(name))

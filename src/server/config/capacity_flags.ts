@@ -84,7 +84,8 @@ export function checkReserved(settings: NodeSettings, host: HostInfo): void {
 
 /**
  * Returns the limits of the cgroup that contains all pods, or undefined if no CPU or memory is reserved. As in the
- * kubelet, the eviction threshold is not subtracted, so that pods are evicted before the OOM killer acts.
+ * kubelet, the eviction threshold is not subtracted from the memory limit, so that pods are evicted before the OOM
+ * killer acts.
  */
 export function podsLimitsOf(settings: NodeSettings, host: HostInfo) {
   const { reserved } = settings;

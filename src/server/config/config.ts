@@ -40,10 +40,14 @@ export interface Config extends AddressSettings, NetworkSettings {
   readonly bindAddress: string;
   readonly httpsListenPort: number;
   readonly dockerHost: string | undefined;
+  /** The path to which the admin kubeconfig is written. */
   readonly writeKubeconfig: string;
-  /** True for a worker node. Its cluster CIDR, Service CIDR and DNS settings are replaced by the cluster's. */
+  /**
+   * True for an agent (worker node). An agent gets its cluster CIDR, Service CIDR and DNS settings from the servers
+   * instead of from this configuration.
+   */
   readonly agent: boolean;
-  /** A server of the cluster to join. */
+  /** The URL of an existing server, through which this node joins the cluster. */
   readonly server: string | undefined;
   readonly peerPort: number;
   readonly kubeletPort: number;
@@ -60,6 +64,7 @@ export interface Config extends AddressSettings, NetworkSettings {
    * trash.
    */
   readonly trashRetentionMs: number;
+  /** The btrfs directory for this node's replicated volumes. */
   readonly volumePoolPath?: string | undefined;
   /** How reads are made linearizable (store/DESIGN.md). */
   readonly storeReads: "quorum" | "lease";
@@ -93,8 +98,8 @@ export interface Config extends AddressSettings, NetworkSettings {
   readonly history: { readonly maxDays: number; readonly maxSizeMb: number };
   readonly tolerationSeconds: TolerationSeconds;
   /**
-   * The path of the watchdog device for fencing. With "none", fencing relies only on Wherry's guard process, which
-   * freezes the affected pods.
+   * The watchdog device for volume fencing, or "none". Before a volume fails over to another node, a Wherry helper
+   * process freezes this node's pods that use the volume. If that fails, the watchdog resets the host.
    */
   readonly watchdogDevice: string;
   readonly disableUpgrade?: boolean | undefined;

@@ -40,7 +40,7 @@ export const networkFlags: readonly Setting[] = [
   },
 ];
 
-/** Returns a schema for an IPv4 network whose host bits are zero. `bits` is the allowed range of prefix lengths. */
+/** Returns a schema for an IPv4 network whose host bits are zero, and whose prefix length is within `prefixLengths`. */
 function networkSchema(bits: { readonly from: number; readonly to: number }) {
   return z.string().refine(
     (text) => {
@@ -137,7 +137,7 @@ export function networkSettingsOf(values: z.infer<typeof Values>, sourceOf: (nam
 function clusterDnsOf(values: z.infer<typeof Values>, sourceOf: (name: string) => string): string {
   const { "service-cidr": cidr, "cluster-dns": clusterDnsFlag } = values;
   const [network = ""] = cidr.split("/");
-  // No prefix is longer than /24, so the last octet of the network is 0.
+  // The default address is x.y.z.10. Replacing the last octet is safe: the prefix is at most /24, so that octet is 0.
   if (clusterDnsFlag === undefined) return network.replace(/\d+$/, "10");
   if (
     !cidrsOverlap(cidr, `${clusterDnsFlag}/32`) ||

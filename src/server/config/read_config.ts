@@ -276,7 +276,7 @@ function datastoreOf(
   const endpointSource = sourceOf("datastore-endpoint");
   if (new Set(endpoints.map((url) => new URL(url).protocol)).size > 1)
     throw new ConfigError(`${endpointSource} mixes http and https URLs: use the same scheme for all`);
-  // These settings apply only to the embedded store.
+  // These settings apply only to the embedded store, so they are rejected with an external etcd.
   const conflicts = {
     server: "to add a server, start it with the same --datastore-endpoint",
     "etcd-port": "connect etcd clients to the external etcd directly",

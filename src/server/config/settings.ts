@@ -1,4 +1,7 @@
-/** Reads the settings of `wherry up` and `wherry witness` from flags, environment variables and a file. */
+/**
+ * Reads the settings of `wherry up` and `wherry witness` from flags, environment variables and a file. A witness is a
+ * Raft member that votes but stores no cluster data.
+ */
 import { z } from "zod";
 import {
   environmentVariableOf,
@@ -10,13 +13,16 @@ import { renderHelp, withDefault } from "../../cli/help/render.ts";
 import { textWidth } from "../../cli/output/word_wrap.ts";
 import { didYouMean } from "../../cli/suggestions.ts";
 
-/** A setting is a flag, an environment variable (WHERRY_NAME) and a key of the configuration file. */
+/** A setting can be given as a flag, as an environment variable (WHERRY_NAME) or as a key in the configuration file. */
 export interface Setting {
   readonly name: string;
   /** The placeholder for its value in the help; "" for a boolean flag. */
   readonly value: string;
   readonly help: string;
-  /** The default as a user would type it; DATA-DIR is the data directory. A test compares it with the schema. */
+  /**
+   * The default value as a user would type it, with DATA-DIR standing for the data directory. A test checks that this
+   * text matches the schema's default.
+   */
   readonly default?: string;
   /** Describes a default that is not a fixed value. */
   readonly defaultDescription?: string;
@@ -104,7 +110,7 @@ export const serverSetting: Setting = {
   help: "Join the cluster of the server at https://ADDRESS:6443; on later starts, also used to find servers whose address has changed",
 };
 
-/** The settings that servers and witnesses share. */
+/** The schemas of the settings that `wherry up` and `wherry witness` share. */
 export const memberShapes = {
   config: z.string().optional(),
   server: serverUrl.optional(),
@@ -120,9 +126,12 @@ export interface SettingSources {
   readonly environment: Readonly<Record<string, string | undefined>>;
   /** Reads and parses the YAML file. Throws when it cannot be read. */
   readonly readYaml: (path: string) => unknown;
-  /** Values that replace the built-in defaults. */
+  /** Values that replace the built-in defaults. They come from a restored backup. */
   readonly defaults?: Readonly<Record<string, string>>;
-  /** The settings of the Wherry service that is installed on this host. This process's own settings override them. */
+  /**
+   * The settings of the Wherry system service that is installed on this host. This process inherits them, unless it
+   * sets its own values.
+   */
   readonly inherited?: { readonly source: string; readonly values: Settings } | undefined;
 }
 
@@ -217,7 +226,8 @@ export function readSettings<T>(
   const ownConfigPath = flags.config ?? variables.config;
   const path = ownConfigPath ?? inherited.config;
   const file = typeof path === "string" ? fromFile(command, path, sources.readYaml) : {};
-  // Inherited settings override the service's own file, but not a file that this process specifies.
+  // If the --config path is inherited from the installed service, that service's settings override the file. If this
+  // process sets --config itself, the file overrides the service's settings.
   const fileAndInherited = ownConfigPath === undefined ? { ...file, ...inherited } : { ...inherited, ...file };
   const merged: Record<string, unknown> = { ...sources.defaults, ...fileAndInherited, ...variables, ...flags };
   const fileOf = (name: string) =>

@@ -9,6 +9,7 @@ test("an object is read only after its permission has been checked", async () =>
   const reads: string[] = [];
   const read = async ({ plural }: { readonly plural: string }) => ({ items: [reads.push(plural)] });
   const check: ReadCheck = (request) => {
+    // The error message lists the request's fields: "VERB,GROUP,RESOURCE,NAMESPACE,NAME".
     if (request.resource === "secrets") throw new Error(Object.values(request).join());
   };
   const reader = checkedReader({ list: read, get: read } as unknown as Client, check);

@@ -3,8 +3,8 @@ import type { Client } from "../../client/client.ts";
 import type { ObjectReader } from "../../ingress/closed_routes.ts";
 
 /**
- * Returns a reader that passes every read to `check` first, which throws if the user lacks permission. A result
- * therefore reveals nothing that the user could not read through the API.
+ * Returns a reader that calls `check` before every read. `check` throws if the user lacks permission, so the reader
+ * reveals nothing that the user could not read through the API.
  */
 export function checkedReader(client: Pick<Client, "list" | "get">, check: ReadCheck): ObjectReader {
   return {

@@ -38,6 +38,7 @@ const NodeForecastResponse = z.object({
   ownWrittenBytes: z.number(),
   /** The bytes that the whole host wrote to disk. */
   machineWrittenBytes: z.number(),
+  // The store revision that the node has seen.
   revision: z.number(),
   nowMs: z.number(),
 });
@@ -58,6 +59,8 @@ export function clusterStats(options: ClusterStatsOptions): StatsService {
   return {
     async forecast(maySeeSecrets) {
       const startMs = options.clock.now();
+      // `silent` lists the nodes that returned no report. The legacy paths are used because older nodes serve only
+      // those.
       const [{ reports, silent }, certificates] = await Promise.all([
         queryNodes(options, legacyForecastPath, NodeForecastResponse),
         servedCertificates(options, { ...fromCache, isVisible: maySeeSecrets }),
@@ -79,6 +82,7 @@ export function clusterStats(options: ClusterStatsOptions): StatsService {
       );
       return { nodes: reports.map(({ report }) => report), silent };
     },
+    // "Closed routes" are Ingresses that return 503 because their access control cannot be enforced.
     closedRoutes: (check) => findClosedRoutes(checkedReader(options.client, check), undefined, options.clock.now()),
   };
 }

@@ -6,8 +6,8 @@ import { secretKind } from "../../kinds/core/secret.ts";
 import { ingressKind } from "../../kinds/networking/ingress.ts";
 
 /**
- * Returns the console's public hostname, or undefined if it has none with a valid certificate. Reads from this server's
- * cache, so it needs no quorum.
+ * Returns the web console's public hostname. Returns undefined if there is no hostname, or if its certificate is
+ * missing or invalid. Reads from this server's cache, so no quorum is needed.
  */
 export async function readConsoleHost(client: Client, nowMs: number): Promise<string | undefined> {
   const { namespace } = consoleIngress;

@@ -8,8 +8,8 @@ import { deleteNamespace, evictFairly } from "../../lib/namespaced_map.ts";
 
 export const dayMinutes = 1440;
 /**
- * The maximum number of counters. Beyond it, the namespace with the most counters loses its least recently increased
- * one.
+ * The maximum number of counters. Above this limit, counters are evicted from the namespace that has the most. The
+ * counter that has been idle longest goes first.
  */
 const maxKeys = 1000;
 
@@ -53,8 +53,8 @@ export class DayCounts {
   }
 
   /**
-   * Returns a time series for each counter whose key starts with `prefix`. A series is named after its key without the
-   * prefix, and its last step ends at `minute`.
+   * Returns a time series for each counter whose key starts with `prefix`. Each series is named after its key without
+   * the prefix. It has `steps` buckets of `stepMinutes` each, and the last bucket ends at `minute`.
    */
   timeSeries(prefix: string, minute: number, stepMinutes: number, steps: number): CountSeries[] {
     return [...this.#increases].flatMap(([key, minutes]) => {

@@ -4,8 +4,8 @@ import { dayMinutes } from "./day_counts.ts";
 /** An estimate needs more than this many samples. There is one sample per minute. */
 const minSamples = 10;
 /**
- * With at least this many samples, one line is fitted to all of them. With fewer, one image pull would dominate that
- * line's slope.
+ * The number of samples needed for a single linear regression over all of them. With fewer samples, one image pull
+ * would dominate the slope.
  */
 const minSamplesForSingleFit = 120;
 

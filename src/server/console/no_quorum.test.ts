@@ -14,6 +14,8 @@ test("a server without quorum serves everything that the console reads", async (
     };
     for (const node of others) node.kill();
     await clock.advance(10_000);
+    // Reads with resourceVersion=0 come from the server's local copy, so they need no quorum. Consistent reads fail
+    // with 503.
     const statuses = {
       "/api/v1/nodes/n2": 503,
       "/api/v1/nodes/n2?resourceVersion=0": 200,
@@ -24,6 +26,7 @@ test("a server without quorum serves everything that the console reads", async (
       "/wherry/v1/forecast": 200,
       "/wherry/v1/timeseries?namespace=default": 200,
       "/wherry/v1/timeseries": 400,
+      // "outlook" and "course" are the legacy names of "forecast" and "timeseries".
       "/wherry/v1/outlook": 200,
       "/wherry/v1/course?namespace=default": 200,
       "/wherry/v1/course": 400,
@@ -33,6 +36,7 @@ test("a server without quorum serves everything that the console reads", async (
       expect([path, (await get(path)).status]).toEqual([path, status]);
     for (const path of ["/wherry/v1/forecast", "/wherry/v1/outlook"])
       expect(await (await get(path)).json()).toMatchObject({
+        // The nodes that did not respond.
         silent: expect.arrayContaining(["n2", "n3"]),
         certificates: [{ name: "the authority of the cluster" }],
       });

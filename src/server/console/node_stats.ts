@@ -33,11 +33,15 @@ export interface NodeStatsRecorderOptions {
   readonly pods: () => readonly Observed<Pod>[] | undefined;
   /** Request counts since the proxy started, by "namespace/service"; undefined if they are unavailable. */
   readonly requests: () => Promise<ReadonlyMap<string, number> | undefined>;
+  /** Returns the store's current revision. */
   readonly revision: () => number;
 }
 
 const minuteMs = 60_000;
-/** The minimum time between samples. Requests also trigger samples, so this limits the load that they can cause. */
+/**
+ * The minimum time between samples. Each query for these statistics also triggers a sample, so this interval limits the
+ * load from frequent queries.
+ */
 const minSampleIntervalMs = 2000;
 
 export class NodeStatsRecorder {
@@ -46,7 +50,7 @@ export class NodeStatsRecorder {
   readonly #restarts = new DayCounts();
   readonly #requests = new DayCounts();
   readonly #bytesWritten = new DayCounts();
-  /** The growth of each file system, keyed by its size in bytes (see `#fileSystems`). */
+  /** The growth of each file system. The key is the file system's total size in bytes, which serves as its ID. */
   readonly #growth = new Map<number, DiskGrowth>();
   #disks: readonly (FileSystemStats & { readonly path: string })[] = [];
   #sampling: Promise<void> | undefined;
@@ -179,6 +183,7 @@ function restartsOf({ metadata, status }: Observed<Pod>): [string, number] {
   return [`${metadata.namespace}/${metadata.name}`, restarts];
 }
 
+/** Returns the total bytes written to disk by this process ("own") and by the whole host ("machine"). */
 function writtenBytes(files: KernelFiles): Map<string, number> {
   const readCounter = (path: string, line: RegExp) => Number(line.exec(files.read(path) ?? "")?.[1] ?? 0);
   return new Map([

@@ -43,6 +43,7 @@ test("a cluster is restored on a host with another address, and two more servers
       await clock.complete(node.start(), 60_000, `server ${number}`);
       expect((await clock.complete(node.client.get(secretKind, secret.metadata), 1000)).data).toEqual(secret.data);
     }
+    // Wait until the cluster can tolerate the failure of a server.
     while ((await membersAt(restored, sim)).tolerates === 0) await clock.advance(100);
     expect((await membersAt(restored, sim)).members.map(({ name }) => name).sort()).toEqual(["m1", "m2", "m3"]);
   });

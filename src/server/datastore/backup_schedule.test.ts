@@ -25,6 +25,7 @@ async function withSchedule(
   await simulate(1, async (sim) => {
     const cluster = testCluster(sim);
     const { clock, client, log } = cluster;
+    // `set` is when the schedule was configured, `to` is the destination, and `seal` is the encryption key.
     const schedule: BackupSchedule = {
       version: 1,
       set: rfc3339(clock.now()),
@@ -112,7 +113,7 @@ describe("a backup schedule", () => {
 describe("a hung destination", () => {
   /**
    * Runs `check` on a cluster whose schedule writes to "/stuck". Backups to that destination never finish, and ignore
-   * their abort signal.
+   * their abort signal. Backups to "/locked" succeed, but pruning fails there.
    */
   async function withStuckDestination(
     check: (

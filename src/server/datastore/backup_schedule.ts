@@ -1,4 +1,7 @@
-/** The backup scheduler: decides when a backup is due, supervises the attempt and records the result. */
+/**
+ * The backup scheduler: decides when a backup is due, supervises the attempt and records the result in a state
+ * ConfigMap. `to` is the backup destination.
+ */
 import { BackupError } from "../../additions/backup/backup_error.ts";
 import { vanishedPhrase } from "../../additions/backup/backup_problem.ts";
 import { parseBackupName } from "../../additions/backup/names.ts";
@@ -30,14 +33,15 @@ const retryMs = 10 * 60_000;
  */
 const vanishedRetryMs = 60_000;
 /**
- * The maximum number of retained backups that the state ConfigMap lists. It keeps the ConfigMap far below its size
- * limit.
+ * The state ConfigMap lists the backups that are kept beyond the retention policy. Limiting that list to this length
+ * keeps the ConfigMap far below its size limit.
  */
 const maxListedKeptBackups = 500;
 /** An attempt fails if it transfers no data for this long. S3 requests also have separate, shorter timeouts. */
 const stallTimeoutMs = 20 * 60_000;
 /**
- * How often a running backup is recorded as active, so that a volume backup that takes hours is not reported as missed.
+ * How often a running backup writes a heartbeat to the state's `active` field. Without the heartbeat, a volume backup
+ * that takes hours would be reported as missed.
  */
 const recordActiveEveryMs = 10 * 60_000;
 
@@ -47,7 +51,8 @@ const recordActiveEveryMs = 10 * 60_000;
  */
 export function dueAt(schedule: BackupSchedule, state: BackupState | undefined, timeZone: string): number | undefined {
   if (state?.set !== schedule.set) return Date.parse(schedule.set);
-  // `tried` is the time of the last attempt if that attempt failed. `last` is the time of the last successful backup.
+  // `tried` is the time of the last attempt, and is set only if that attempt failed. `last` is the time of the last
+  // successful backup. `restored` is set if the cluster has just been restored from a backup.
   if (state.tried !== undefined)
     return Date.parse(state.tried) + (state.problem?.includes(vanishedPhrase) ? vanishedRetryMs : retryMs);
   if (state.last === undefined || state.restored !== undefined) return Date.parse(schedule.set);
@@ -187,6 +192,7 @@ class Scheduler {
       due: next === undefined ? "9999-12-31T23:59:59Z" : rfc3339(next),
       pruneProblem: pruned?.problem,
       kept: kept.length === 0 ? undefined : JSON.stringify(kept.slice(-maxListedKeptBackups)),
+      // The number of old backups that this schedule may not prune, because another schedule wrote them.
       unadopted: pruned?.unadoptedCount ? String(pruned.unadoptedCount) : undefined,
     });
     log.info("the cluster was backed up", { to, file: name });
@@ -216,6 +222,7 @@ class Scheduler {
     const due = previousState?.set === set ? previousState.due : set;
     // Changing the schedule resets the state, so fall back to the time in the last archive's name.
     const last = previousState?.last ?? parseBackupName((await lastArchive(client, to)) ?? "")?.created;
+    // `checked`, `checkedPart` and `checkProblem` describe the last integrity check of the volume data.
     const { file, kept, volumeProblem, checked, checkedPart, checkProblem } = previousState ?? {};
     const carriedOverFields = { last, file, kept, volumeProblem, checked, checkedPart, checkProblem };
     const stateConfigMap = await this.#writeState({

@@ -50,6 +50,7 @@ export async function openEmbeddedDatastore(
   const warning = hasJoined ? await checkTokenAfterJoin(config, disk) : undefined;
   if (warning !== undefined) log.warn(warning);
   if (!hasJoined && server === undefined) rejectJoinTokenWithoutServer(config);
+  // If this server joins now, the cluster responds with its member ID and the shared credentials.
   const grant =
     server === undefined || hasJoined
       ? undefined
@@ -60,6 +61,8 @@ export async function openEmbeddedDatastore(
   if (grant?.encryptionKeys) await saveEncryptionKeys(credentials, grant.encryptionKeys);
   else await rejectMissingStore(disk, config.dataDir, directory);
   let nameSources: NameSources | undefined;
+  // Lets a member change its name only if no other node has that name. A witness is a member that votes but stores no
+  // data.
   const guardRename: RenameGuard = async ({ name, role, publicKey }, write) => {
     if (nameSources === undefined) throw new StoreError("Unavailable", "This server is starting");
     return claimName(nameSources, { name, role: role === "witness" ? role : "server", publicKey }, write);
@@ -79,6 +82,7 @@ export async function openEmbeddedDatastore(
       self: ownMemberDetails(config),
       guardRename,
     },
+    // `slot` holds the IDs and member list for joining. Without it, an empty store bootstraps a new cluster.
     ...(grant === undefined ? {} : { slot: membershipOf(grant) }),
     recover: config.recover === "snapshot" ? "snapshot" : undefined,
     onFailure: env.onFatalError,
@@ -90,9 +94,12 @@ export async function openEmbeddedDatastore(
     { ...config, isRequested: config.recover === "majority" },
     stopSignal,
   );
+  // The cluster rejects this server if it was removed, or if another host runs with a copy of its data directory (a
+  // clone).
   const rejectionError = () => cloneError(cluster, config.dataDir) ?? serverRemovedError(config, cluster.members());
   const removal = untilRemoved(cluster, env, stopSignal);
   const readyOrRemoved = Promise.race([cluster.ready, removal]);
+  // A temporary listener serves the API port until the store is ready, and then releases the port.
   const portReleased = serveUntilStoreReady(cluster, config, env, credentials, readyOrRemoved, stopSignal);
   // Wait for readiness or removal, because the store of a removed server would never become ready.
   const isRemoved = await readyOrRemoved
@@ -133,7 +140,8 @@ async function rejectTakenName(sources: NameSources, name: string, publicKey: st
   const problem = await readNameProblem(sources, { name, role: "server", publicKey });
   if (problem === undefined) return;
   const message = recordedName ? `Cannot rename the server "${recordedName}": ${problem}` : problem;
-  // A single server can clash with an agent's name after a restore on that agent's host, and needs extra advice.
+  // The message suggests a command that needs a running server. If this is the only server, explain how to start it.
+  // That case arises if a backup is restored on a host whose name belongs to an agent (worker node).
   const isAlone = sources.cluster?.members().length === 1;
   const advice = ". That command needs a running server, so start this server with another --node-name first";
   throw new ConfigError(isAlone ? message + advice : message);

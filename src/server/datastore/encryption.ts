@@ -1,6 +1,6 @@
 /**
  * The cluster's keys for encryption at rest, in DATA-DIR/pki/encryption.keys (mode 0600, one base64 key per line). The
- * first key encrypts, and every key decrypts. A joining server receives them with the cluster's other secrets.
+ * first key encrypts, and every key decrypts. A joining server receives the keys with the cluster's other secrets.
  */
 
 import type { GroupCall } from "../../additions/rpc/call_all.ts";
@@ -81,7 +81,7 @@ export class KeyRing {
   /**
    * Replaces all keys with a new one. Every server can decrypt with the new key before any server encrypts with it, and
    * the old keys are dropped only when no value uses them. If the rotation is interrupted, all data stays readable, and
-   * the next rotation completes it.
+   * the next rotation finishes the work. Returns the number of re-encrypted values.
    */
   async rotate(): Promise<number> {
     if (this.#isRotating)

@@ -196,7 +196,8 @@ test("a removed server's client certificate is rejected, and its open connection
     expect([await open("n2").outcome, await open("n1").outcome]).toEqual(["closed", "served"]);
     const removedMs = realClock.monotonicMs();
     await openConnection.closed;
-    // Check the time, because the server would also close an idle HTTP/1.1 connection, but only after five seconds.
+    // The server closes any idle HTTP/1.1 connection after five seconds. Closing sooner proves that the removal was the
+    // cause.
     expect(realClock.monotonicMs() - removedMs).toBeLessThan(4000);
   } finally {
     shutdown.abort();

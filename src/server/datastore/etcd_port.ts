@@ -23,11 +23,11 @@ export interface EtcdEnv extends CredentialEnv, Pick<Env, "log"> {
 
 const clientPrefix = "wherry-etcd-client:";
 /**
- * How often to check for removed servers and close their open connections. Their new connections are rejected
- * immediately.
+ * How often to check for removed servers, in order to close their existing connections. New connections from a removed
+ * server are rejected without this delay.
  */
 const removalCheckIntervalMs = 500;
-/** The same interval for a cluster with only one server. */
+/** The check interval while the cluster has only one server. */
 const singleServerRemovalCheckIntervalMs = 5000;
 
 export interface EtcdPort {
@@ -47,11 +47,13 @@ export async function serveEtcd(
   const { clock } = env;
   const log = env.log.with({ area: "etcd" });
   const { bindAddress: address, etcdPort: port } = config;
-  // Reject the client certificates of removed servers. A common name without `clientPrefix` means that an administrator
-  // issued the certificate for some other client, so it stays valid.
+  // Each server has a client certificate whose common name is `commonNamePrefix` plus the node name. Reject that
+  // certificate once the server has been removed. Certificates with any other common name were issued by an
+  // administrator, and stay valid.
   const admitsClient = (commonName: string) =>
     !commonName.startsWith(clientPrefix) ||
     [config.nodeName, ...serverNames()].includes(commonName.slice(clientPrefix.length));
+  // Witnesses are Raft members that only vote, so they are not servers.
   const serverNames = () => store.members().flatMap(({ name, role }) => (role === "witness" ? [] : [name]));
   let tls = { ...(await loadEtcdCredentials(store, config, env)), isClientAllowed: admitsClient };
   const server = await env
@@ -87,7 +89,7 @@ export async function serveEtcd(
         signal,
       );
       const currentNames = serverNames().join();
-      // Setting the TLS options again closes the connections that are no longer admitted.
+      // Setting the TLS options again closes the connections that are no longer allowed.
       if (currentNames !== previousNames && !signal.aborted) server.setTls(tls);
       previousNames = currentNames;
     }
@@ -109,7 +111,8 @@ export async function loadEtcdCredentials(
   const issuer = await loadStoredCa(store, pki, etcdCaOptions);
   const caPath = `${dataDir}/pki/etcd/ca.crt`;
   const ca = new TextEncoder().encode(issuer.certificatePem);
-  // ca.crt is written last. If it is missing or differs, another CA may have signed the certificates beside it.
+  // If ca.crt is missing or differs, delete the server and client certificates, because another CA may have signed
+  // them. ca.crt is written last, so a matching file proves that they are from this CA.
   const isSameCa = (await disk.exists(caPath)) && Buffer.compare(await disk.readFile(caPath), ca) === 0;
   if (!isSameCa) for (const name of ["server", "client"]) await disk.remove(`${dataDir}/pki/etcd/${name}.crt`);
   const options = { disk, random, dataDir, nowMs: clock.now() };

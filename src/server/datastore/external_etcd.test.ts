@@ -106,7 +106,7 @@ test("rejects a server whose settings or credentials differ from those in etcd",
     failure: [],
   });
   await openAs(configOf("c"));
-  // A server certificate marks the data directory as one that has served a cluster.
+  // Create apiserver.crt, so that "a" looks like a server that has run before. Its CA must then not be replaced.
   writeFileSync(join(directory, "a", "pki", "apiserver.crt"), "");
   const originalCa = pkiFile("a", "ca.crt");
   await expect(openAs(configOf("a"))).rejects.toThrow("is not the CA of the cluster in that etcd");
@@ -150,7 +150,8 @@ test("servers discover each other, and detect when one stops", async () => {
   expect(a.servers.others()).toEqual(["https://192.0.2.98:6443"]);
   expect(b.servers.apiAddresses()).toEqual(["192.0.2.97", "192.0.2.98"]);
   expect(a.servers.isReachable("elsewhere")).toBeUndefined();
-  // A different server with the name of a running one is rejected.
+  // Wipe the data directory of "b", so that it gets a new identity. It is then rejected, because the original "b" is
+  // still running.
   rmSync(join(directory, "b"), { recursive: true });
   await expect(openAs(configOf("b"))).rejects.toThrow(
     'A server named "b" with a different data directory already uses that etcd',

@@ -35,6 +35,7 @@ export interface ExternalEtcdEnv extends Pick<Env, "disk" | "clock" | "random" |
 
 const credentialsKey = "/wherry/credentials";
 const serversPrefix = "/wherry/servers/";
+/** The exclusive end of the prefix's key range: "0" is the character after "/". */
 const serversRangeEnd = "/wherry/servers0";
 
 const bytes = (text: string) => new TextEncoder().encode(text);
@@ -122,7 +123,8 @@ async function shareCredentials(
   credentials: CredentialOptions,
 ): Promise<void> {
   const key = bytes(credentialsKey);
-  // apiserver.crt is issued last. If it is missing, no client trusts the local CA yet, so that CA can be replaced.
+  // apiserver.crt is the last credential that a first start creates. If it is missing, no client trusts the local CA
+  // yet, so that CA can be replaced.
   const isFirstStart = !(await disk.exists(`${config.dataDir}/pki/apiserver.crt`));
   let storedCredentials = (await store.range({ key })).kvs[0];
   if (storedCredentials === undefined) {
@@ -149,7 +151,8 @@ async function shareCredentials(
   if (difference !== undefined) throw new JoinError(`Cannot use the cluster in that etcd: ${difference}`);
   if (config.token !== undefined && config.token !== adminToken)
     throw new JoinError("--token does not match the token of the cluster in that etcd: omit --token");
-  // Clients already trust the local CA, so it must not be replaced silently.
+  // After the first start, clients trust the local CA. If it differs from the cluster's CA, fail instead of replacing
+  // it.
   if (!isFirstStart && (await loadCa(pki, credentials)).certificatePem !== authority.certificatePem)
     throw new CaError(
       `${config.dataDir}/pki/ca.crt is not the CA of the cluster in that etcd: use a different --datastore-endpoint, or an empty --data-dir`,
@@ -173,7 +176,10 @@ type ServerRecord = z.infer<typeof ServerRecordSchema>;
 const ttlSeconds = 15;
 const retryMs = 1000;
 
-/** Tracks the servers. Each server has a key in etcd that exists as long as it renews its lease. */
+/**
+ * Tracks the Wherry servers that share the etcd. Each server registers under a key with a lease, so the key disappears
+ * when the server stops renewing the lease.
+ */
 export class EtcdServers implements Servers {
   readonly #store: Store;
   readonly #thisServer: ServerRecord;
@@ -203,8 +209,8 @@ export class EtcdServers implements Servers {
   }
 
   /**
-   * Always returns undefined. Requests are redirected to another server only if this server's store has a full disk,
-   * which cannot happen with an external etcd.
+   * Always returns undefined. A server redirects requests to a failover URL only if the disk of its embedded store is
+   * full, and there is no embedded store here.
    */
   failoverUrl(): undefined {
     return undefined;

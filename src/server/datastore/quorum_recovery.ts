@@ -20,7 +20,7 @@ export interface QuorumRecoveryOptions {
  * Starts the store. With `--recover majority`, if no quorum forms within 30 seconds, the store continues as a
  * single-server cluster, and logs which writes may be lost.
  *
- * The flag takes effect only once, and is then ignored until the server has started without it. Otherwise, a flag left
+ * The flag takes effect only once. To use it again, first start the server without it. Otherwise, a flag left
  * in a unit file would split the cluster the next time that all servers start.
  */
 export async function startWithQuorumRecovery(
@@ -66,8 +66,8 @@ function logRecovery(
   log: EmbeddedStoreOptions["log"],
   { oldStorePath, formerMembers, newest }: ForcedClusterResult,
 ): void {
-  // Estimate the time of the last write from the latest timestamp in the written object. If the object is encrypted, no
-  // timestamp is found and the time is logged as unknown.
+  // `newest` is the last write in this server's store. Estimate its time from the latest timestamp inside the written
+  // object. If the object is encrypted, no timestamp is found and the time is logged as unknown.
   const times = new TextDecoder().decode(newest?.value).match(/\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d/g) ?? [];
   const names = formerMembers.map(({ id, name }) => name || id.toString(16)).join(", ");
   log.warn(

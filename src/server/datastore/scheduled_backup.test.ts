@@ -49,6 +49,8 @@ async function setUp(kind: string) {
     const archive = async function* () {
       yield new Uint8Array(100);
     };
+    // In a schedule, `set` is when it was configured, `seal` is the encryption key, and `keep` is the number of backups
+    // to retain.
     const set = rfc3339(backupTimeOnDay(0));
     const schedule: BackupSchedule = {
       version: 1,
@@ -108,6 +110,9 @@ describe.each(["directory", "bucket"])("pruning a %s", (kind) => {
     const { nameOf, files } = await setUp(kind);
     const other = await nameOf(1, { cluster: 2, incarnation: "other" });
     await nameOf(1);
+    // A schedule can "adopt" backups that it did not write, which allows it to prune them. `adopted` covers the listed
+    // `files`, and this cluster's scheduled backups up to `until`. `incarnation` is the store's cluster ID at the time
+    // of the adoption.
     const ownBackup = await nameOf(2, {
       adopted: { incarnation: "first", until: rfc3339(backupTimeOnDay(2)), files: [] },
     });
@@ -123,6 +128,8 @@ describe.each(["directory", "bucket"])("pruning a %s", (kind) => {
     expect(pruned).toEqual({ unadoptedCount: 2 });
 
     const adopted = { incarnation: "restored", until: rfc3339(backupTimeOnDay(4)), files: [] };
+    // A restore drill creates a copy of the cluster with yet another cluster ID. The adoption does not apply to that
+    // copy.
     const drill = await nameOf(5, { incarnation: "drill", adopted });
     expect(await files()).toEqual([...original, name, drill]);
     const latest = await nameOf(6, { incarnation: "restored", adopted });
@@ -142,6 +149,8 @@ describe.each(["directory", "bucket"])("pruning a %s", (kind) => {
   test("prunes the backups of an edited schedule, but not those of a re-created schedule", async () => {
     const { nameOf, files } = await setUp(kind);
     await nameOf(1);
+    // Editing a schedule keeps its `id`, which defaults to the original `set` time. A re-created schedule has a new
+    // `id`.
     const changed = await nameOf(2, { id: rfc3339(backupTimeOnDay(0)), set: rfc3339(backupTimeOnDay(2)) });
     const fresh = await nameOf(3, { id: "another" });
     expect(await files()).toEqual([changed, fresh]);

@@ -47,6 +47,7 @@ export interface Attempt {
 export interface BackupResult {
   readonly name: string;
   readonly pruned?: PruneResult;
+  /** The backups that are kept beyond the retention policy. */
   readonly kept?: readonly KeptBackup[];
   readonly volumes?: VolumeState;
 }
@@ -61,8 +62,8 @@ export async function runScheduledBackup(sources: BackupSources, attempt: Attemp
   const owner = ownerOf(metadata.uid, storeClusterId, scheduleIdOf(schedule));
   const destination = destinationAt(to, s3, sources, signal);
   const encryption = "passphrase" in encryptionKey ? { ...encryptionKey, workFactor: lightWorkFactor } : encryptionKey;
-  // Reports progress every minute while `work` runs. Nodes and restic may transfer no data for a long time, and that
-  // must not count as a stall, because they have their own timeouts.
+  // Reports progress every minute while `work` runs, so that the attempt is not treated as stalled. Use it for work by
+  // other nodes and by restic, which can be silent for a long time and has its own timeouts.
   const withKeepAlive = async <T>(work: Promise<T>): Promise<T> => {
     const done = new AbortController();
     void (async () => {
@@ -89,14 +90,17 @@ export async function runScheduledBackup(sources: BackupSources, attempt: Attemp
   });
   await addBackupToHistory(client, destination, name);
   const volumeProblem = volumes && (await withKeepAlive(volumes.save(name)));
+  // Update the history again, now that the volume data is stored too.
   if (volumes !== undefined) await addBackupToHistory(client, destination, name);
   // Read the schedule again before pruning, because --keep may have been raised during the upload.
   const current = await attempt.rereadSchedule();
   if (current === undefined) return { name };
   const { maintainDestination } = await import("../../additions/volumes/backup/maintenance.ts");
+  // The results of the last integrity check of the volume data.
   const { checked, checkedPart, checkProblem } = attempt.previousState ?? {};
   const maintenance = {
     destination,
+    // While volume backups are turned off, `pausedVolumes` holds their previous settings.
     target: { to, s3, memoryLimitBytes: (schedule.volumes || schedule.pausedVolumes)?.memoryLimitBytes },
     retention: { schedule: current, owner, storeClusterId, latestBackup: name },
     previousCheck:

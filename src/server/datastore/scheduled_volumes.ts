@@ -1,4 +1,7 @@
-/** Saves the volume data of a scheduled backup. A failure is recorded, but never fails the backup of the objects. */
+/**
+ * Saves the volume data of a scheduled backup. A failure is recorded, but never fails the backup of the Kubernetes
+ * objects.
+ */
 import type { Destination } from "../../additions/backup/destination.ts";
 import type { Encryption } from "../../additions/backup/encryption.ts";
 import type { BackupSchedule } from "../../additions/backup/schedule.ts";
@@ -14,7 +17,8 @@ export interface ScheduledVolumesOptions extends Pick<VolumeBackupOptions, "clie
 }
 
 /**
- * How long to wait for the nodes to start. After a power failure, a missed backup is due before the nodes are running.
+ * How long to wait for the nodes to start. After a power failure, a missed backup starts at once, possibly before the
+ * nodes are running.
  */
 const nodeWaitMs = 120_000;
 

@@ -17,8 +17,11 @@ const problem = `${reason}. To remove the schedule, run: wherry backup schedule 
 const pollMs = 60_000;
 
 /**
- * An admission plugin that rejects a new or changed schedule Secret. It also rejects a backup state ConfigMap without a
- * `problem`, which would show the backups as healthy. Both objects can still be deleted.
+ * An admission plugin that rejects two kinds of writes:
+ * - Creating or changing the schedule in the backup schedule's Secret.
+ * - Writing the backup state ConfigMap without a `problem`, because backups would then appear healthy.
+ *
+ * Both objects can still be deleted.
  */
 export const rejectBackupSchedules: AdmissionPlugin = {
   name: "BackupSchedule",
@@ -35,8 +38,9 @@ export const rejectBackupSchedules: AdmissionPlugin = {
 };
 
 /**
- * Marks an existing backup schedule as failed, so that `status`, `doctor`, the alerts and the console show the problem.
- * Such a schedule can exist because earlier releases accepted it. Runs on the leader until `signal` is aborted.
+ * Marks an existing backup schedule as failed, so that `wherry status`, `wherry doctor`, the alerts and the console
+ * show the problem. Such a schedule can exist because earlier releases accepted it. Runs on the leader until `signal`
+ * is aborted.
  */
 export async function reportUnsupportedSchedule(
   { client, clock, log }: Pick<Env, "clock" | "log"> & { readonly client: Client },
@@ -47,6 +51,7 @@ export async function reportUnsupportedSchedule(
       const schedule = await findSchedule(client);
       const state = schedule && (await findBackupState(client));
       if (schedule !== undefined && state?.problem !== problem) {
+        // `schedule.set` is the time at which the schedule was configured.
         await writeBackupState(client, { ...state, ...publicSettingsOf(schedule), due: schedule.set, problem });
         log.error("the cluster is not backed up", { error: problem });
       }

@@ -1,4 +1,7 @@
-/** Records the last log lines of the containers that crash on agents, which cannot write to the store themselves. */
+/**
+ * Records the last log lines of containers that crash on agents (worker nodes). The leader does this for them, because
+ * agents cannot write to the store.
+ */
 
 import type { KubeletDirectory } from "../../additions/wherry_api/node/kubelet_link.ts";
 import type { Client } from "../../client/client.ts";

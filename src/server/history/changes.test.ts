@@ -41,6 +41,7 @@ test(
         { message: "wherry-admin changed containers[app].image, containers[app].env", count: 1 },
         { message: "wherry-admin changed replicas", count: 3, involvedObject: { kind: "Deployment", ...web } },
       ]);
+      // The changes appear only in Wherry's long-term event history, not as Kubernetes Events.
       expect((await complete(n1.client.list(eventKind))).items.map(({ reason }) => reason)).not.toContain(changeReason);
     }),
   120_000,

@@ -38,6 +38,7 @@ export function recordChanges(store: Store, { clock, log }: Pick<Env, "clock" | 
       lastMs: clock.now(),
       uid: `${uid}/${generation}`,
       count: 1,
+      // The count of earlier events that were merged into this entry.
       before: 0,
     };
     storeHistoryRecord(store, leases, event).catch((error: unknown) =>
@@ -47,8 +48,8 @@ export function recordChanges(store: Store, { clock, log }: Pick<Env, "clock" | 
 }
 
 /**
- * Whether the user is a system component. Their changes are not recorded, because controllers report their actions as
- * Events.
+ * Whether the user is a system component. Changes by system components are not recorded, because controllers already
+ * report their actions as Events.
  */
 const isSystemComponent = (user: string) => user.startsWith("system:") && !user.startsWith("system:serviceaccount:");
 

@@ -48,8 +48,8 @@ export function recordCrashLogs(options: CrashLogOptions, signal: AbortSignal): 
 }
 
 /**
- * Returns the statuses of the containers that have failed since `before`, the pod's previous version. Ignores failures
- * older than `sinceMs`, and pods that are being deleted.
+ * Returns the statuses of the containers that have failed since the pod's previous version. Ignores failures that
+ * happened before `sinceMs`, and pods that are being deleted.
  */
 function newCrashes(pod: Observed<Pod>, before: Observed<Pod> | undefined, sinceMs: number): Status[] {
   if (pod.metadata.deletionTimestamp !== undefined) return [];
@@ -78,12 +78,13 @@ async function recordCrash(
   const finishedMs = timeMs(termination.finishedAt) ?? clock.now();
   const { kvs } = await store.range({ key, serializable: true });
   const existingEvent = kvs[0] && (JSON.parse(new TextDecoder().decode(kvs[0].value)) as HistoryEvent);
-  // After a restart, the informer delivers every pod again, so this crash may already be recorded.
+  // After this process restarts, the informer delivers every pod again, so this crash may already be recorded.
   if (existingEvent !== undefined && existingEvent.lastMs >= finishedMs) return;
   const event: HistoryEvent = {
     namespace,
     kind: "Pod",
     name,
+    // The equivalent of an Event's `involvedObject.fieldPath`.
     part: `spec.containers{${status.name}}`,
     type: "Warning",
     reason: crashReason,
@@ -93,6 +94,7 @@ async function recordCrash(
     lastMs: finishedMs,
     uid: `${uid}/${status.name}`,
     count: Math.max(1, status.restartCount + (status.state?.terminated === undefined ? 0 : 1)),
+    // The count of earlier events that were merged into this entry.
     before: 0,
     lastLines: await readLastLines(options, { namespace, name, uid }, status, signal).catch(() => []),
   };

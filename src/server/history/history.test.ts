@@ -21,6 +21,10 @@ const crashingPod = (nodeName?: string): Pod => ({
   },
 });
 
+/**
+ * Fetches the event history, by default with the admin token. `crash` is the first event about a crashed container, and
+ * `lines` is that container's last log lines.
+ */
 async function fetchHistory(sim: Simulation, node: SimulatedNode, token?: string, query = "") {
   const path = "/var/lib/wherry/pki/admin.token";
   const bearer = token ?? new TextDecoder().decode(await node.disk.readFile(path)).trim();
@@ -138,6 +142,7 @@ test(
       await createNamespaceWithCrash();
       const { crash, lines } = await read();
       expect([crash?.count, lines ?? ""]).toEqual([1, ""]);
+      // A query across all namespaces still counts all three crashes.
       expect((await read("")).crash?.count).toBe(3);
     }),
   120_000,

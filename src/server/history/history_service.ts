@@ -34,12 +34,12 @@ export function historyService(options: HistoryServiceOptions): HistoryService {
     async read(query) {
       const { namespace, sinceMs, includesLogLines, isLocalOnly } = query;
       const currentNamespace = namespace === undefined ? undefined : (await options.namespaces()).get(namespace);
+      // If the namespace was re-created, leave out the events of the deleted namespace that had the same name.
       const isWanted = (event: HistoryEvent) =>
         namespace === undefined ||
         (event.namespace === namespace && (currentNamespace === undefined || belongsTo(event, currentNamespace)));
       const [localEvents, outcomes] = await Promise.all([
         history.read(sinceMs, isWanted),
-        // `isLocalOnly` requests only this server's history.
         isLocalOnly ? [] : Array.fromAsync(rpc.callServers(readHistory, { namespace, sinceMs }, peerTimeoutMs)),
       ]);
       const mergedEvents = new Map<string, HistoryEvent>();

@@ -1,6 +1,7 @@
 /**
- * Reads and writes the sources of the event history, which the store retains for an hour. The sources are Kubernetes
- * Events and two kinds of records: the last log lines of a crashed container, and who changed a workload.
+ * Reads and writes the inputs of the event history: Kubernetes Events and Wherry's own history records. A record holds
+ * either the last log lines of a crashed container, or the user who changed a workload. The store retains Events and
+ * records for an hour.
  */
 
 import type { RecentEvents } from "../../additions/history/history.ts";
@@ -42,8 +43,8 @@ export async function readNamespaces(client: Client): Promise<ReadonlyMap<string
 }
 
 /**
- * Parses the records, and adds the UID of each record's namespace. A record can outlive its namespace, so it gets the
- * UID of the current namespace with that name only if it was written after that namespace was created.
+ * Parses the records, and adds the UID of each record's namespace. The UID is "" if that namespace has been deleted. A
+ * namespace that is newer than the record was re-created under the same name, so its UID is not used.
  */
 async function withNamespaceUids(client: Client, store: Store, records: readonly KeyValue[]): Promise<HistoryEvent[]> {
   if (records.length === 0) return [];

@@ -15,8 +15,9 @@ const token = formatJoinToken({
 const grant = { clusterId: "1", memberId: "2", members: [] };
 
 /**
- * Joins a fake server that sends the given responses in order, and then repeats the last response. The first `stalls`
- * requests get no response at all. Returns the outcome and the number of join requests.
+ * Joins a fake server that sends the given responses in order, and then repeats the last response. `unansweredRequests`
+ * is the number of initial requests that get no response. Returns the number of join requests and the outcome, which is
+ * the response as JSON or the error message.
  */
 async function join(
   responses: { readonly cacerts?: (() => Response)[]; readonly join?: (() => Response)[] },
@@ -107,5 +108,6 @@ test("an endless response from /cacerts is cut off and retried", async () => {
 });
 
 test("a request that gets no response is cancelled and sent again", async () => {
+  // The server ignores the first request.
   expect(await join({}, 1)).toEqual(successfulJoin);
 });

@@ -1,6 +1,7 @@
 /**
- * Joins a server, a witness or an agent to a cluster. The new member authenticates with a token, and verifies the
- * cluster by the CA hash in that token.
+ * Joins a server, a witness (which only votes in Raft) or an agent to a cluster. The joining node authenticates with a
+ * token, and verifies the cluster by the CA hash in that token. The cluster's response to an accepted request is called
+ * a grant.
  */
 import type { z } from "zod";
 import { caHash, type JoinRole, parseJoinToken } from "../../additions/wherry_api/cluster/bootstrap_token.ts";
@@ -140,7 +141,7 @@ function readGrant<T>(body: string, responseSchema: z.ZodType<T>, server: string
   }
 }
 
-/** Joins as a server. The cluster also rejects the request if this server's network settings differ from its own. */
+/** Joins as a server. The request is rejected if this server's network settings differ from the cluster's. */
 export function joinAsServer(
   config: Config & { readonly server: string },
   env: Pick<Env, "httpClient" | "clock" | "log">,
@@ -163,8 +164,8 @@ export function joinAsServer(
 }
 
 /**
- * Returns a warning if this server has just made the number of voting members even, which adds no fault tolerance.
- * Returns undefined otherwise.
+ * Returns a warning if this join makes the number of voting members even, because an even number adds no fault
+ * tolerance. Clusters with fewer than four servers get no warning.
  */
 export function faultToleranceNotice({ members }: MemberGrant): string | undefined {
   const count = members.length;

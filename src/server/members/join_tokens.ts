@@ -30,6 +30,7 @@ export async function createJoinToken(
   { client, clock, random, ca }: TokenOptions & Pick<Env, "random"> & { readonly ca: KeyPair },
   { ttlSeconds, description, role }: JoinTokenRequest,
 ): Promise<GrantedToken> {
+  // Record that the cluster now has tokens that are bound to a role, because older releases do not understand them.
   if (role !== undefined) await useFormat(client, "role-bound-tokens");
   const characters = (length: number) => randomTokenCharacters(length, (count) => random.bytes(count));
   const [id, secret] = [characters(6), characters(16)];

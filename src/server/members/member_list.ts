@@ -12,6 +12,8 @@ export function listMembers(
   const connections = store.connections();
   const fullDisks = store.fullDisks();
   const members = store.members().map((member) => {
+    // `missing` describes how long the member has been disconnected. `clone` is another host that was rejected for
+    // using the member's key.
     const { address, roundTripMs, missing, connected, clone } = connections.find(({ id }) => id === member.id) ?? {};
     const fullDisk = fullDisks.get(member.id);
     return {

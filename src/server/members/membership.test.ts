@@ -62,7 +62,7 @@ test("each leader change is logged once", async () => {
   await clock.advance(10_000);
   expect(lines.splice(0)).toEqual(['info the cluster has a leader {"leader":"two","term":2}']);
 
-  // A short election logs only its result.
+  // A short election logs only its result. A `leaderId` of 0 means that there is no leader.
   currentStatus = { ...status, leaderId: 0n };
   await clock.advance(2000);
   currentStatus = { ...status, leaderId: 3n, term: 3 };

@@ -139,7 +139,8 @@ export async function logLeaderChanges(
     const members = store.members();
     const nameOf = (id: bigint) => members.find((member) => member.id === id)?.name || idText(id);
     const currentLeader = leaderId === 0n ? "none" : `${leaderId} ${term}`;
-    // Report a missing leader only after two consecutive checks, because an election takes less time.
+    // A `leaderId` of 0 means that there is no leader. Report that only if two consecutive checks see it, because a
+    // normal election finishes between two checks.
     const isStable = currentLeader === previousLeader || leaderId !== 0n;
     previousLeader = currentLeader;
     // A removed server reports its removal instead (removal.ts).
@@ -182,16 +183,17 @@ export interface Servers {
   /** The API URL of a node; undefined if the node is not a server. */
   urlOf(nodeName: string): string | undefined;
   /**
-   * Returns true if the named server is this server or is connected to it, and false if it is disconnected. Returns
-   * undefined if the node's health must be judged by its Lease instead. That applies to a node that is not a server,
-   * and to a server with a full disk, whose kubelet may be unable to report.
+   * Returns true for this server and for servers that are connected to it, and false for disconnected servers. Returns
+   * undefined if the caller must judge the node's health by its Lease instead. This happens in two cases:
+   * - The node is not a server.
+   * - The server's disk is full, so its kubelet may be unable to report although the server is connected.
    */
   isReachable(nodeName: string): boolean | undefined;
   /** The API URLs of all other servers, including those that are down. */
   others(): string[];
   /** The names of all other servers, including those that are down. */
   otherNames(): string[];
-  /** The addresses of the servers that are not known to be down or to have a full disk, sorted. */
+  /** The sorted addresses of the usable servers. Servers that are down or have a full disk are left out. */
   apiAddresses(): string[];
   /**
    * If this server's disk is full, returns the API URL of a server that can write, preferably the leader. Otherwise
@@ -227,9 +229,9 @@ export function memberServers(store: ClusterStore, ownAddress: string): Servers 
       const { memberId } = store.status();
       if (member.id === memberId) return true;
       const fullDisks = store.fullDisks();
-      // A member with a full disk renews its Lease through the leader, so judge its health by the Lease. The renewal
-      // works only if the leader has disk space. `memberId` is the leader's ID here, because only the leader judges
-      // node health.
+      // Only the leader judges node health, so `memberId` is the leader's ID. A member with a full disk renews its
+      // Lease through the leader. Judge that member by its Lease, unless the leader's disk is full too and the renewal
+      // cannot work.
       if (fullDisks.has(member.id) && !fullDisks.has(memberId)) return undefined;
       return store.connections().some(({ id, connected }) => id === member.id && connected);
     },

@@ -50,6 +50,8 @@ test("a delayed check does not shorten the interval before the next check", asyn
       return timer;
     },
   };
+  // The first check runs late, at 1.9 s, when the member appears removed. The second check must wait a full second, by
+  // which time the member no longer appears removed.
   const untilMs = clock.monotonicMs() + 2500;
   const appearsRemoved = () => clock.monotonicMs() < untilMs;
   const shutdown = new AbortController();

@@ -33,8 +33,8 @@ export async function untilRemoved(
 ): Promise<boolean> {
   let checks = 0;
   while (checks < (member.hasAppliedRemoval() ? requiredChecksOnceApplied : requiredChecks)) {
-    // Once a removal is suspected, sleep for a full interval. Waiting for the next aligned tick would shorten the
-    // interval if the last check ran late.
+    // Once a removal is suspected, sleep for a full interval. `nextAlignedTick` waits only until the next multiple of
+    // the interval, which would be too soon if the last check ran late.
     if (checks > 0) await sleep(clock, checkEveryMs, signal);
     else
       await nextAlignedTick(clock, member.connections().length > 0 ? checkEveryMs : singleMemberCheckEveryMs, signal);
@@ -44,7 +44,10 @@ export async function untilRemoved(
   return true;
 }
 
-/** Returns the error to exit with if the other members reject this member as a clone, and undefined otherwise. */
+/**
+ * Returns the error to exit with if this host is a clone, and undefined otherwise. A peer reports `hasOurKey` if it is
+ * already connected to another host with this member's key.
+ */
 export function cloneError(member: Pick<ClusterStore, "connections">, dataDir: string): ConfigError | undefined {
   if (!member.connections().some(({ hasOurKey }) => hasOurKey)) return undefined;
   return new ConfigError(

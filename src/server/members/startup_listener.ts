@@ -96,12 +96,14 @@ async function respond(
       "This server is waiting for the other servers of its cluster. Run wherry status on it to see which are unreachable",
     );
   if (pathname === "/wherry/v1/members") return Response.json(listMembers(store, clock));
+  // Set only if this server's own disk is full.
   const fullDisk = store.fullDisks().get(store.status().memberId);
   const reason =
     fullDisk === undefined || store.status().leaderId === 0n
       ? store.noLeaderReason()
       : `The disk of ${fullDisk} is full, so this server cannot catch up and start: free up disk space, or use another server`;
-  // kubectl hides the message of a failed discovery request, but prints its warnings.
+  // Repeat the reason in a Warning header. For a failed discovery request, kubectl hides the message but prints
+  // warnings.
   if (/^\/apis?$/.test(pathname)) return unavailableResponse(reason, { warning: `299 - ${JSON.stringify(reason)}` });
   return unavailableResponse(reason);
 }

@@ -38,9 +38,9 @@ export function rejectJoinTokenWithoutServer({ token }: Pick<TokenFlags, "token"
 }
 
 /**
- * Checks `--token` on a node that has already joined. If the token must not be used, returns a warning and saves the
- * warning for `wherry doctor`. A token for another cluster is not an error, because earlier releases ignored such a
- * token and the node must still start.
+ * Checks `--token` on a node that has already joined. If the token is unsuitable and will be ignored, returns a warning
+ * and saves it for `wherry doctor`. Even a token for another cluster causes only a warning, because earlier releases
+ * started with such a token.
  */
 export async function checkTokenAfterJoin(flags: TokenFlags, disk: Disk): Promise<string | undefined> {
   const warning = await tokenWarning(flags, disk);

@@ -24,6 +24,7 @@ export interface NodeAccess {
    * VOLUME paths.
    */
   readonly client: Client;
+  /** The other nodes from which this node can download images. */
   readonly imagePeers: ImagePeers;
   /** The API port and all other TCP ports of the server process on this host. Undefined on an agent. */
   readonly localServer: { readonly apiPort: number; readonly ports: readonly number[] } | undefined;

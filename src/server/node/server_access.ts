@@ -34,8 +34,8 @@ export function serverAccess(
     imagePeers: serverImagePeers(rpc, servers),
     localServer: { apiPort, ports: serverPortsOf(config, apiPort) },
     podCidr: () => podCidrs.allocate(config.nodeName),
-    // A server must confirm the quorum to keep its load balancer addresses. If this server's disk is full, `api.admin`
-    // sends the read to another server.
+    // A linearizable read succeeds only with a quorum, which a server needs to keep its load balancer addresses. If
+    // this server's disk is full, `failoverUrl` is set, and `api.admin` sends the read to that other server.
     confirmQuorum: () =>
       servers.failoverUrl() === undefined
         ? store.range({ key: new Uint8Array([0]), countOnly: true })

@@ -9,8 +9,8 @@ import type { Rpc } from "../rpc/open_rpc.ts";
 import { downloadImage, offerImage } from "../rpc/server_operations.ts";
 
 /**
- * Registers the RPC handlers through which other servers download this node's images. `images` returns undefined until
- * the kubelet runs.
+ * Registers the RPC handlers through which other servers download this node's images. `getImageService` returns
+ * undefined until the kubelet runs.
  */
 export function serveImages(handlers: OperationHandlers, images: () => ImageService | undefined): void {
   const requireImage = <T>(value: T | undefined, name: string): T => {
@@ -23,6 +23,10 @@ export function serveImages(handlers: OperationHandlers, images: () => ImageServ
   );
 }
 
+/**
+ * Returns a client that asks the other servers for an image. Each server that can provide the image responds with an
+ * offer, which describes its copy.
+ */
 export function serverImagePeers(rpc: Rpc, servers: Pick<Servers, "urlOf">): ImagePeers {
   return {
     async offers(name) {

@@ -51,12 +51,14 @@ export function watchNodePods(
 }
 
 interface KubeletDependencies {
+  /** Retains the data of deleted volumes for a while, so that it can be recovered. */
   readonly trash: NodeTrash;
   /**
    * Shrinks the disk image that holds the replicated volumes, to return its unused space to the host's disk. Never
    * throws.
    */
   readonly shrinkPool: () => Promise<void>;
+  /** Stops image builds and deletes their caches. The eviction manager calls it. */
   readonly reclaimBuilds: EvictionOptions["reclaimBuilds"];
   readonly storagePlugins: readonly StoragePlugin[];
   readonly access: NodeAccess;
@@ -64,6 +66,7 @@ interface KubeletDependencies {
   readonly proxy: ProxyController | undefined;
   readonly runtime: ContainerRuntime;
   readonly imageOrigins: ImageOrigins;
+  /** Freezes pods that use replicated volumes while this node is cut off from the cluster. */
   readonly fence: Fence;
   readonly httpMetrics: ProxyLink["httpMetrics"];
   /** The proxy's current HTTP routes. */
@@ -137,6 +140,7 @@ export async function startKubelet(
     clusterCidr: config.clusterCidr,
     serviceCidr: config.serviceCidr,
     podNetworkMode: config.podNetwork,
+    // An agent's address may change, or be behind NAT.
     mayRoam: config.agent,
     clusterDns: config.clusterDns,
     clusterDomain: config.clusterDomain,

@@ -64,6 +64,7 @@ export async function startNode(
   }
   if (pods === undefined) return undefined;
   const unfencedRuntime = env.containerRuntime(access.clusterUid);
+  // Fencing freezes pods that use replicated volumes while this node is cut off from the cluster.
   const { fence, runtime } = await startFencing({ access, pods, runtime: unfencedRuntime }, config, env, lifecycle);
   const { client } = access;
   const imageOrigins = new ImageOrigins(env.podFiles, config.dataDir, runtime);

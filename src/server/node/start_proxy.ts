@@ -100,7 +100,10 @@ export function announceAddresses(access: NodeAccess, config: Config, env: Serve
   lifecycle.run("host information", runHostReport({ ...host, client: access.kubeletClient }, lifecycle.stopSignal));
 }
 
-/** Watches the sources of DNS records other than Services. The proxy is also the cluster's DNS server. */
+/**
+ * Watches the Namespaces, Nodes and ConfigMaps that DNS needs in addition to Services. The proxy is also the cluster's
+ * DNS server.
+ */
 function watchDnsSources(
   access: NodeAccess,
   events: EventRecorder,
@@ -113,7 +116,7 @@ function watchDnsSources(
   const namespaces = informers.of(namespaceKind);
   const nodes = informers.of(nodeKind);
   informers.start(lifecycle.stopSignal);
-  // Watch each ConfigMap by name, because an agent may not read the other ConfigMaps of kube-system.
+  // Watch each ConfigMap by name, because an agent is not allowed to read the other ConfigMaps of kube-system.
   const configMaps = dnsConfigMapNames.map((name) => {
     const select = { namespace: "kube-system", fieldSelector: `metadata.name=${name}` };
     return new Informer(configMapKind, { ...options, select });

@@ -8,11 +8,12 @@ const gzippedKilobytes = (texts: readonly string[]) =>
 
 test("the gzipped console bundle stays within its size limits", async () => {
   const files = await bundleConsole();
+  // The editor's chunk is excluded from the limits. It is recognized by a CodeMirror class name.
   const isEditor = ([name, text]: readonly [string, string]) => name.endsWith(".js") && text.includes("cm-scroller");
   const nonEditorFiles = Object.entries(files).filter((file) => !isEditor(file));
   expect(nonEditorFiles).toHaveLength(Object.keys(files).length - 1);
   expect(gzippedKilobytes(nonEditorFiles.map(([, text]) => text))).toBeLessThan(300);
-  // `parts` lists the chunks that the first page loads.
+  // These are the chunks that the browser needs for the initial page load.
   const { parts } = await new ServedFiles(async () => files).forPage();
   expect(gzippedKilobytes(["app.js", "app.css", ...parts].map((name) => files[name] ?? ""))).toBeLessThan(75);
 }, 120_000);

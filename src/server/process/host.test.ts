@@ -30,6 +30,7 @@ describe("lockDataDirectory", () => {
     const parent = process.ppid;
     const stat = await Bun.file(`/proc/${parent}/stat`).text();
     const startTime = stat.slice(stat.lastIndexOf(")") + 2).split(" ")[19];
+    // A lock contains the pid and the start time of its holder.
     await writeFile(join(directory, "lock"), `${parent} ${startTime}\n`);
     expect(lockDataDirectory(directory)).rejects.toThrow(DataDirectoryInUse);
   });

@@ -38,8 +38,8 @@ export function hostAddress(): string | undefined {
 }
 
 /**
- * Calls `read` until it no longer throws NoAddressYet, and prints one message if it must wait. SIGTERM and SIGINT still
- * exit the process meanwhile.
+ * Retries `readConfig` until it stops throwing NoAddressYet, which means that the host has an IP address. Prints one
+ * message if it must wait. SIGTERM and SIGINT still exit the process meanwhile.
  */
 export async function waitForAddress<T>(read: () => T, clock: Clock, print: (line: string) => void): Promise<T> {
   for (let hasPrinted = false; ; hasPrinted = true) {
@@ -207,7 +207,8 @@ export async function runningNodeDataDir(name = networkLock): Promise<string | u
   const [, pid, dataDir] = /^process (\d+) with the data directory (.+)$/s.exec(message) ?? [];
   if (pid === undefined || dataDir === undefined) return undefined;
   try {
-    // Check the directory's owner too: a setuid binary such as su runs as root, and may have inherited the socket.
+    // Check the owner of the data directory as well as the owner of the process. Another user could pass the socket to
+    // a setuid binary such as su, which would make the process appear to belong to root.
     for (const path of [`/proc/${pid}`, dataDir]) {
       const { uid } = await stat(path);
       if (uid !== 0 && uid !== process.getuid?.()) return undefined;
@@ -219,7 +220,10 @@ export async function runningNodeDataDir(name = networkLock): Promise<string | u
   }
 }
 
-/** Checks that the process really has the socket open, because the process behind the socket could report any pid. */
+/**
+ * Checks that process `pid` really has the socket open. The pid comes from the lock holder's message, which could be
+ * false.
+ */
 async function holdsSocket(pid: string, name: string): Promise<boolean> {
   const listedName = ` ${name.replace("\0", "@")}`;
   const rows = (await readFile("/proc/net/unix", "utf8")).split("\n").filter((row) => row.endsWith(listedName));

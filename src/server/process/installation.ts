@@ -22,7 +22,7 @@ export interface StartInfo extends Pick<InstallationRecord, "role" | "executable
  * missing now. Never throws, because a node with a full disk must still start.
  */
 export async function recordStart({ dataDir, ...start }: StartInfo, { disk, log }: Pick<Env, "disk" | "log">) {
-  // An upgrade's trial run uses a temporary file, which is not the node's executable.
+  // An upgrade first tests the new version from a temporary path. Do not record that path as the node's executable.
   if (start.executable?.endsWith("/upgrade/next/wherry") === true) return;
   const settings = Object.fromEntries(Object.entries(start.settings).filter(([name]) => !isTransient(name)));
   const before = await readRecord(disk, dataDir).catch(() => undefined);

@@ -21,6 +21,10 @@ function recordingLog(lines: string[] = []): Log {
   return log;
 }
 
+/**
+ * Runs the setup steps of `wherry up`. With `fails`, the node fails before it joins or creates a cluster. In the
+ * result, `startProblem` is the reason why the node was not allowed to start.
+ */
 async function start(disk: Disk, argv: string[], { executable = "/usr/local/bin/wherry", fails = false } = {}) {
   const sources = { argv, environment: {}, readYaml: () => ({}), hostName: () => "a", hostAddress: () => "192.0.2.2" };
   const options = { disk, kind: nodeService, command: upCommand, sources, executable };

@@ -85,7 +85,8 @@ export async function readNodeSetup(options: SetupOptions): Promise<NodeSetup> {
   // start still sets up the service.
   const isUnused = async (directory: string) =>
     !(await hasNode(directory)) || (await readRecord(disk, directory).catch(() => undefined))?.isSetupPending === true;
-  // The first start from a shell sets up the service, unless the service has another node or another executable.
+  // The first start from a shell sets up the service, unless the service already belongs to another node or runs a
+  // different executable.
   const setsUpService =
     !isService &&
     service !== undefined &&

@@ -5,7 +5,10 @@ import { join } from "node:path";
 import { freePort } from "../../env/real/real.test_support.ts";
 
 const main = join(import.meta.dir, "../../main.ts");
-/** One backup from each release, taken by its `wherry backup now`. Never delete these files. */
+/**
+ * The directory with one backup from each release, taken with that release's `wherry backup now`. Never delete these
+ * files.
+ */
 const oldBackups = join(import.meta.dir, "../../additions/backup/testdata");
 const environment = { ...process.env, WHERRY_BACKUP_PASSPHRASE: "a passphrase for tests" };
 
@@ -46,6 +49,7 @@ async function withServer(dataDir: string, work: (kubeconfig: Readonly<Record<st
 
 test("a backup from each earlier release can be restored and backed up again", async () => {
   const directory = await mkdtemp(join(tmpdir(), "wherry-restored-"));
+  // Each backup contains a Secret named "till", whose key "pin" has the value 4711.
   const getPinArgs = ["get", "secret", "till", "-n", "shop", "-o", "jsonpath={.data.pin}"];
   try {
     await mkdir(join(directory, "backups"));

@@ -122,7 +122,8 @@ test("uninstall keeps mounted volumes and storage disks when the data directory 
   writeFileSync(join(disk, "file"), "kept");
   expect(spawnSync("mount", ["--bind", disk, mounted]).status).toBe(0);
   try {
-    // Nothing is unmounted for a witness, so the removal itself must detect the mount and fail.
+    // For a witness, uninstall skips the unmount step. The volume is therefore still mounted, and deleting its
+    // directory must fail.
     const uninstall = () => removeNode({ dataDir, dockerHost: undefined }, async () => {});
     await expect(uninstall()).rejects.toThrow("something is mounted at");
     mkdirSync(join(dataDir, "witness"), { recursive: true });

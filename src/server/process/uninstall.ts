@@ -43,7 +43,10 @@ import { releaseService, servicesOf } from "./uninstall_services.ts";
 
 const containerGraceSeconds = 2;
 
-/** Returns the data directories to remove: the node's, and that of the host's witness if the binary is removed too. */
+/**
+ * Returns the data directories to remove. If the binary is removed too, the list also includes the directory of this
+ * host's witness (a member that only votes).
+ */
 export async function directoriesOf(
   { dataDir, removesBinary }: LocalNode,
   disk: DiskReader = realDisk,
@@ -78,8 +81,8 @@ export async function cleanHost(node: LocalNode, print: (line: string) => Promis
     if ((await describeNodeRemoval({ dataDir })).length > 0) await removeNode({ ...node, dataDir }, print);
     for (const kind of services) {
       for (const line of await releaseService(realDisk, kind, !node.removesBinary)) await print(line);
-      // This fails harmlessly if the directory is not empty. It may still hold the file that records the other
-      // service's data directory, or the administrator's files.
+      // Ignore the error if the directory is not empty. The node service and the witness service share the directory,
+      // and the administrator may have files there too.
       await rmdir(dirname(kind.pointerFile)).catch(() => undefined);
     }
   }
@@ -126,7 +129,8 @@ export async function removeNode(
   } finally {
     await unlock();
   }
-  // Skip the trash directories that no longer exist, such as the one inside the unmounted pool image.
+  // Trash directories hold the data of deleted volumes. Skip those that no longer exist, such as the one inside the
+  // disk image that was just unmounted.
   for (const trash of trashDirectories.filter((path) => existsSync(path)))
     if (readdirSync(trash).length === 0) await removeEmptyDirectory(trash);
     else
@@ -177,10 +181,12 @@ async function removeFromHost(
       `${dataDir} was not removed, because the running node in ${otherNodeDataDir} belongs to the same cluster, and its pods may use files there. ` +
         "Stop that node, repeat this command, and start the node again. Its pods are restarted",
     );
-  // True if a node has run here and changed the network. False, for example, for a witness whose join failed. The
-  // directories are checked too, because a restore may have removed the cluster-uid file.
+  // Whether a node has run from this directory, and so may have changed the network. A failed join, for example, does
+  // not count. A restore may have removed the cluster-uid file, so also look for the kubelet's and the proxy's
+  // directories.
   const hasRun = clusterUid !== undefined || ["kubelet", "proxy"].some((entry) => existsSync(join(dataDir, entry)));
-  // Remove the fencing guard process first, because Docker cannot stop a container that the guard has frozen.
+  // The guard is a helper process that freezes containers while the node is cut off from its cluster. Remove it first,
+  // because Docker cannot stop a frozen container.
   await removeGuard(dataDir, clock, log);
   if (clusterUid === undefined && hasRun)
     await print(`No containers were removed, because ${clusterUidPath(dataDir)} is missing. Check "docker ps --all".`);
@@ -293,8 +299,8 @@ async function removeContainers(runtime: ContainerRuntime, docker: DockerVolumes
 }
 
 /**
- * Unmounts everything under the data directory entries that uninstall removes, such as pods' volumes. Other mounts in
- * the data directory, such as disks for local volumes, stay. Throws if a mount cannot be detached.
+ * Unmounts everything below the paths that uninstall will remove, such as pods' volumes. Keeps the other mounts in the
+ * data directory, such as disks for local volumes. Throws if a mount cannot be detached.
  */
 export async function unmountBelow(dataDir: string): Promise<void> {
   for (const entry of await ownEntriesIn(realDisk, dataDir)) await unmountAll(join(dataDir, entry), true);

@@ -35,6 +35,7 @@ export async function releaseService(disk: Disk, kind: ServiceKind, keepsExecuta
   const result = await retireSettings(disk, kind, retainedSettings);
   if (result === "deleted") lines.push(`Removed ${kind.environmentFile}.`);
   if (result === "commented") lines.push(`Commented out the node's settings in ${kind.environmentFile}.`);
+  // The pointer file records which data directory the service uses.
   await disk.remove(kind.pointerFile);
   const service = await readService(disk, kind);
   const remainingSettings = Object.keys(service?.settings ?? {}).filter((name) => !retainedSettings.includes(name));

@@ -109,10 +109,12 @@ export async function up(argv: readonly string[], version: string): Promise<numb
   const startProblem = await setup.whyNotStart(config);
   if (startProblem !== undefined) {
     print(`error: ${startProblem}`);
-    // Exit with 1 instead of 2, so that systemd tries again: the disk may be mounted late.
+    // Exit with 1 instead of 2, so that systemd tries again. The cause may be that the data directory's disk is not
+    // mounted yet.
     return 1;
   }
 
+  // Manages in-place upgrades of this node's executable.
   const installation = installationOfProcess({
     dataDir: config.dataDir,
     version,
@@ -174,6 +176,7 @@ export async function up(argv: readonly string[], version: string): Promise<numb
     env,
   );
 
+  // "inner-door" is the subcommand of the helper process that opens connections inside a pod's network namespace.
   const netnsDialer = new NetnsDialer(selfCommand("inner-door"));
   releaseMemoryWhenIdle(env.clock);
   const exit = Promise.withResolvers<number>();
@@ -200,6 +203,8 @@ export async function up(argv: readonly string[], version: string): Promise<numb
     join(config.dataDir, "wireguard.key"),
   );
   const { watchdogDevice } = config;
+  // The guard is a helper process that freezes pods with replicated volumes while this node is cut off from its
+  // cluster.
   const guard = new GuardProcess({
     directory: guardDirectory(config.dataDir),
     watchdog: watchdogDevice === "none" ? undefined : () => prepareWatchdog(watchdogDevice),
@@ -346,8 +351,8 @@ async function restoreIfEmpty(
   if (restoreArguments === undefined) return 0;
   const { containsStore } = await import("../../store/recovery/recovery.ts");
   if (await containsStore(disk, join(dataDir, "store"))) {
-    // Do not start on a store that was not restored. The start would look like a successful restore, but would serve a
-    // different cluster, which is probably empty.
+    // Fail if the existing store did not come from a backup. Otherwise the user would think that the restore had
+    // succeeded, while the server runs a different, probably empty cluster.
     if (!(await disk.exists(join(dataDir, restoredSettingsFile))))
       throw new ConfigError(
         `--restore never overwrites a cluster, and ${dataDir} has one that was not restored from a backup. Choose an empty --data-dir, or remove --restore`,

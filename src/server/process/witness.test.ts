@@ -1,4 +1,7 @@
-/** Runs two servers and a witness from the command line, in a separate network namespace. */
+/**
+ * Runs two servers and a witness from the command line, in a separate network namespace. A witness is a member that
+ * votes in Raft but stores no cluster data.
+ */
 import { afterEach, beforeEach, expect, setDefaultTimeout, test } from "bun:test";
 import { spawnSync } from "node:child_process";
 import { mkdtempSync, readlinkSync, rmSync } from "node:fs";

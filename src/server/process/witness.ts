@@ -61,6 +61,7 @@ export async function witness(argv: readonly string[], version: string): Promise
     print(`error: ${error.message}`);
     return 2;
   }
+  // Manages in-place upgrades of this witness's executable.
   const installation = installationOfProcess({
     dataDir: config.dataDir,
     version,

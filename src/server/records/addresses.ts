@@ -1,4 +1,7 @@
-/** Decides which addresses an agent may publish in its Node. It does no I/O. See DESIGN.md. */
+/**
+ * Decides which addresses an agent (a worker node) may publish in its Node. Agents connect to the servers through
+ * tunnels. This module does no I/O. See DESIGN.md.
+ */
 import { formatIp, parseCidr, parseIp, strictIpProblems } from "../../lib/ip.ts";
 
 export interface NodeAddress {
@@ -56,7 +59,7 @@ export function addressProblem({ type, address = "" }: NodeAddress, inUse: Addre
   );
   if (isIn(address, isAgentOnServerHost ? reservedCidrs : [...reservedCidrs, ...loopbackCidrs]))
     return "other hosts cannot reach it";
-  // Agents behind different NAT gateways can have the same private address.
+  // Ignore other nodes that are behind NAT, because agents behind different gateways can have the same private address.
   const isBehindNat = ({ roamingSourceAddress }: OtherNode) =>
     roamingSourceAddress !== undefined && !isSame(roamingSourceAddress);
   const nodeWithAddress = inUse.otherNodes

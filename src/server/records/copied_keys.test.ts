@@ -10,8 +10,9 @@ const tokenSecret = bootstrapTokenSecret(id, secret, "2999-01-01T00:00:00Z", "")
 const data = Object.fromEntries(Object.entries(tokenSecret.stringData ?? {}).map(([key, value]) => [key, btoa(value)]));
 
 /**
- * Tries to join with the key of the existing member "two", which stays connected for `connectedMs`. Returns the error
- * message, which contains "passed" if the key check accepted the join.
+ * Tries to join with the key of the existing member "two" (ID 2), which stays connected for `connectedMs`. The join
+ * always fails, and this function returns the error message. The message contains "passed" if the join got past the
+ * check for a copied key.
  */
 async function join(nodeName: string, role: Member["role"], connectedMs: number, memberId = 1n): Promise<string> {
   const clock = new VirtualClock();
@@ -20,7 +21,7 @@ async function join(nodeName: string, role: Member["role"], connectedMs: number,
     members: () => [{ id: 2n, name: "two", role, publicKey: "key", peerAddresses: [], clientUrls: [] }],
     connections: () => [{ id: 2n, connected: clock.monotonicMs() < untilMs }],
     status: () => ({ memberId }),
-    // The name check is the first step that reads the store, so this error shows that the key check passed.
+    // The store is first read in the step after the key check, so this error shows that the key check passed.
     range: () => Promise.reject(new Error("passed")),
   };
   const client = { get: async () => ({ ...tokenSecret, data }) };

@@ -7,7 +7,9 @@ import { StatusError } from "../../kinds/meta/status_error.ts";
 import type { ClusterStore } from "../../store/cluster.ts";
 import type { Applicant } from "./names.ts";
 
-/** How long to wait for the member's old connection to close. It is longer than it takes to detect a silent peer. */
+/**
+ * How long to wait for the member's old connection to close. This is long enough for a dead connection to be detected.
+ */
 const disconnectTimeoutMs = 5000;
 const pollMs = 250;
 
@@ -28,7 +30,7 @@ export async function rejectCopiedKey(
       `wherry uninstall on it, and join again under another name. Otherwise, ${alternativeAdvice}`;
     return new StatusError(409, "Conflict", message, {});
   };
-  // Allow a learner to have another name, because it may be left over from this host's own interrupted join.
+  // A learner's name may differ, because the learner may be left over from an interrupted join of this same host.
   if (member.name !== name && member.role !== "learner")
     throw conflictError(
       "but another name",

@@ -53,6 +53,7 @@ function nameProblem({ name, role, publicKey }: Applicant, users: NameUsers): st
   const sameNameMembers = members.filter((member) => member.name === name);
   const isApplicant = (member: NameUsers["members"][number]) =>
     member.publicKey === publicKey && role === (member.role === "witness" ? "witness" : "server");
+  // The applicant may keep a name that is already registered with its own key.
   if (role === "agent" ? agentKey === publicKey : agentKey === undefined && sameNameMembers.some(isApplicant))
     return undefined;
   if (agentKey !== undefined)
@@ -70,13 +71,13 @@ function nameProblem({ name, role, publicKey }: Applicant, users: NameUsers): st
 }
 
 /**
- * Reads the current users of the name with linearizable reads, and calls `nameProblem`. Throws StoreError if a read
+ * Reads the current holders of the name with linearizable reads, and calls `nameProblem`. Throws StoreError if a read
  * fails.
  */
 export async function readNameProblem(sources: NameSources, applicant: Applicant): Promise<string | undefined> {
   const { store, cluster, servers } = sources;
   const { name } = applicant;
-  // These reads also bring the list of members up to date.
+  // These reads are linearizable, so the local member list is also up to date once they finish.
   const [agent, nodes] = await Promise.all([
     readAgent(store, name),
     store.range({ key: keyBytes(objectKey(nodeKind, undefined, name)), countOnly: true }),
@@ -125,8 +126,8 @@ export async function claimName<T>(sources: NameSources, applicant: Applicant, w
     mayStillCommit = succeeded && error instanceof StoreError && error.code === "Unavailable";
     throw error;
   } finally {
-    // If the write may still commit, keep the lock until it expires. Otherwise release it without waiting, because the
-    // store may be unable to commit until the joining member has started.
+    // If the write may still commit, keep the lock until it expires. Otherwise revoke the lock's lease. Do not await
+    // the revocation, because the store may lack a quorum until the joining member has started.
     if (!mayStillCommit) store.leaseRevoke(lease).catch(() => undefined);
   }
 }

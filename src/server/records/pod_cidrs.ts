@@ -35,8 +35,8 @@ export class PodCidrs {
   }
 
   /**
-   * Returns the node's pod CIDR, and allocates the lowest free CIDR if the node has none. For a joining agent, `write`
-   * stores the claim together with the agent's record.
+   * Returns the node's pod CIDR, and allocates the lowest free CIDR if the node has none. For a joining agent,
+   * `writeAgentClaim` stores the claim together with the agent's record.
    */
   allocate(name: string, write?: WriteClaim): Promise<string> {
     const result = this.#lastAllocation.then(() => this.#allocate(name, write));
@@ -48,13 +48,15 @@ export class PodCidrs {
     const { registry, client, clusterCidr, isServer } = this.#options;
     const writeClaim: WriteClaim = write ?? ((podCidr, stale) => registry.claimPodCidr(name, podCidr, stale));
     for (let attempt = 0; attempt < maxAttempts; attempt++) {
-      // Read the claims before the Nodes. A Node is created before its claim, so this order never makes a new claim
-      // look stale.
+      // Read the claims first, and then the Nodes. A Node is created before its claim, so the Node of a new claim is
+      // sure to be listed. In the opposite order, the Node could be missed and its claim would look stale.
       const claims = await registry.readPodCidrs();
       const { items } = await client().list(nodeKind);
       const nodes = new Map(items.map(({ metadata, spec }) => [metadata.name, spec.podCIDR]));
-      // Ignore stale claims. A Node's CIDR cannot change, so a claim for a different CIDR is left over from an earlier
-      // Node.
+      // Drop stale claims. An agent's claim is never stale. Any other claim is stale in two cases:
+      // - The Node has a different CIDR. A Node's CIDR cannot change, so the claim is from an earlier Node of that
+      //   name.
+      // - No Node and no server has the claimant's name.
       const liveClaims = claims.filter(({ name: claimant, podCidr, isAgent }) => {
         const nodeCidr = nodes.get(claimant);
         return isAgent || (nodeCidr ? nodeCidr === podCidr : nodes.has(claimant) || isServer(claimant));

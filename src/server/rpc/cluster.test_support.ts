@@ -35,9 +35,9 @@ export class TestNodes {
   /** The servers that run an earlier release. */
   readonly serversOnEarlierRelease = new Set(["old"]);
   readonly urls = new Map(["n1", "n2", "old"].map((name) => [name, `https://${name}`]));
-  /** The handler of the upgrade operation on every node. Tests replace it. */
+  /** The handler that every node uses for the RPC operation that upgrades Wherry. Tests replace it. */
   handleUpgrade: Installation["handle"] = unused;
-  /** The number of upgraded connections that the serving side has not closed. */
+  /** The number of connections from an HTTP Upgrade that the serving side has not closed. */
   openConnections = 0;
   /** The clock skew of each server. */
   readonly skewsMs = new Map<string, number>();

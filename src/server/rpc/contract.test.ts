@@ -7,6 +7,13 @@ import { StatusError } from "../../kinds/meta/status_error.ts";
 import { bytesOf, neverAborted, TestNodes } from "./cluster.test_support.ts";
 import { confirmQuorum } from "./server_operations.ts";
 
+/**
+ * What a transport supports, in addition to the upgrade operation:
+ * - "operations": all other RPC operations.
+ * - "kubelet": logs and the kubelet's HTTP API.
+ * - "remote kubelet": the kubelet is on another node, so the connection to it can fail.
+ * - "processes": exec, attach and port-forward.
+ */
 type Feature = "operations" | "kubelet" | "remote kubelet" | "processes";
 const allFeatures: readonly Feature[] = ["operations", "kubelet", "remote kubelet", "processes"];
 /**
@@ -16,8 +23,8 @@ const allFeatures: readonly Feature[] = ["operations", "kubelet", "remote kubele
 const earlierReleaseFeatures: readonly Feature[] = ["operations", "kubelet", "remote kubelet"];
 
 /**
- * The transports under test. `node` is the node to call, `nodeToStop` is stopped in the failure tests, and `features`
- * lists the supported features.
+ * The transports under test. All calls start at the server "n1". `node` is the node to call, and `nodeToStop` is
+ * stopped in the failure tests.
  */
 const transports: readonly { title: string; node: string; nodeToStop: string; features: readonly Feature[] }[] = [
   { title: "this server", node: "n1", nodeToStop: "n1", features: ["operations", "kubelet"] },

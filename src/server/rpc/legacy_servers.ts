@@ -1,6 +1,6 @@
 /**
- * Calls servers that run an earlier release. Such servers lack the RPC route, so each call is translated to an HTTP
- * route that they do have. This server authenticates with a short-lived client certificate instead of a token, so that
+ * Calls servers that run an earlier release. Such servers lack the RPC route, so each call is translated to one of
+ * their older HTTP routes. This server authenticates with a short-lived client certificate instead of a token, so that
  * the receiver cannot reuse the credential.
  */
 
@@ -64,7 +64,7 @@ export class LegacyServerClient {
     this.#options = options;
   }
 
-  /** Returns a link to `nodeName`, which is either `server` itself or an agent that has a tunnel to it. */
+  /** Returns a link to `nodeName`, which is either `server` itself or an agent that has a tunnel to `server`. */
   link(server: ServerAddress, nodeName: string): NodeLink & { readonly kubelet: KubeletLink } {
     const { httpClient, webSocketClient } = this.#options;
     const tls = () => this.#tls();
@@ -104,13 +104,16 @@ export class LegacyServerClient {
     }
   }
 
-  /** Implements the operations for which earlier releases have a separate HTTP route, by calling those routes. */
+  /**
+   * Returns handlers that translate RPC operations into requests to the dedicated HTTP routes of an earlier release.
+   */
   #legacyRouteOperations(server: ServerAddress): NodeOperations {
     const operations = new NodeOperations(server.name, this.#options.clock, this.#options.stopSignal);
     const get = (path: string, query: Record<string, string>, signal: AbortSignal) =>
       this.#fetch(server, `${path}?${new URLSearchParams(query)}`, { signal });
     const json = async (pendingResponse: Promise<Response>): Promise<unknown> => (await pendingResponse).json();
     operations.handle(readHistory, async ({ namespace, sinceMs }, { signal }) => {
+      // The `own` parameter requests only that server's history, without merging in the other servers' histories.
       const query = { own: "", since: rfc3339(sinceMs), ...(namespace ? { namespace } : {}) };
       return readHistory.result.parse(await json(get(historyPath, query, signal)));
     });
@@ -168,8 +171,8 @@ export class LegacyServerClient {
   }
 
   /**
-   * Returns a short-lived client certificate, whose private key exists only in memory. It includes system:masters,
-   * because earlier releases require an administrator for some routes.
+   * Returns TLS settings with a short-lived client certificate, whose private key exists only in memory. The
+   * certificate has the group system:masters, because earlier releases require an administrator for some routes.
    */
   async #tls(): Promise<ClientTls> {
     const { clock, pki, ca, nodeName } = this.#options;

@@ -34,6 +34,7 @@ export interface RpcOptions {
   /** Undefined with an external etcd, which has no witnesses. */
   readonly cluster: Parameters<typeof witnessLink>[0] | undefined;
   readonly tunnels: Pick<AgentTunnels, "newestTunnelTo" | "forwardUrl">;
+  /** Lets an agent call other nodes while it runs a volume operation for this server. */
   readonly volumeCalls: Pick<AgentVolumeCalls, "runWithDelegation">;
   /** This node's kubelet, once it runs. */
   readonly kubelet: () => KubeletLink | undefined;
@@ -50,7 +51,7 @@ export interface Rpc {
   /** Delivers an already authorized request to its target node. */
   readonly route: VolumeService;
   readonly kubelets: KubeletDirectory;
-  /** Returns a client for the API of the other server at `url`, which acts as `user`. */
+  /** Returns an HTTP client that sends API requests as `user` to the server at `url`. */
   apiClientFor(url: string, user: ApiUser): HttpClient;
   /** Whether the named server currently runs an earlier release. Throws 503 if that server does not respond. */
   isEarlierServer(name: string): Promise<boolean>;

@@ -14,8 +14,8 @@ export interface RouterOptions {
   /** Returns the link to a witness, or undefined if no witness has that name. */
   witnessLink(nodeName: string): NodeLink | undefined;
   /**
-   * Returns the other server through which the node is reached: the node itself if it is a server, or a server that has
-   * a tunnel to it.
+   * Returns the server to which calls for the node are sent. For another server, this is that server itself. For an
+   * agent, it is a server with a tunnel to the agent.
    */
   serverOf(nodeName: string): ServerAddress | undefined;
   /** Returns a link that reaches the node through `server`. */
@@ -35,8 +35,8 @@ export class NodeRouter {
    */
   async open(request: NodeOperationRequest): Promise<AsyncIterable<Uint8Array>> {
     const { nodeName, operation, isForwarded = false } = request;
-    // Look for a witness only for the upgrade operation, because witnesses support no other operation. This also keeps
-    // a witness from receiving calls for a Node with the same name.
+    // Witnesses (members that only vote) support only the upgrade operation, so look for one only in that case. This
+    // also keeps a witness from receiving calls that are meant for a Node with the same name.
     const witness = operation === upgradeOperation.name ? this.#options.witnessLink(nodeName) : undefined;
     const link = witness ?? this.#linkTo(nodeName, isForwarded);
     if (link !== undefined) return link.open(request);

@@ -43,7 +43,7 @@ export class ServerLinks {
     this.#options = options;
   }
 
-  /** Returns a link to `node`, which is either `server` itself or an agent that has a tunnel to it. */
+  /** Returns a link to `node`, which is either `server` itself or an agent that has a tunnel to `server`. */
   link(server: ServerAddress, node: string): NodeLink {
     const legacyLink = () => this.#options.legacy.link(server, node);
     const stream = <T>(purpose: KubeletStreamHeader["type"], use: (kubelet: KubeletLink) => Promise<T>) =>
@@ -75,7 +75,7 @@ export class ServerLinks {
     };
   }
 
-  /** Returns a client for the server's API, which acts as `user`. Request bodies must be strings. */
+  /** Returns an HTTP client that sends API requests to the server as `user`. Request bodies must be strings. */
   api(server: ServerAddress, user: ApiUser): HttpClient {
     return {
       fetch: (url, init = {}) => {
@@ -126,8 +126,8 @@ export class ServerLinks {
         if (code === undefined || code === 401 || code === 503) this.#urlsWithRpcRoute.delete(server.url);
         if (code === undefined) throw nodeUnreachableError(node, this.#describeFailure(error));
         if (code !== 401) throw error;
-        // A call that got 401 has not run, so it is safe to retry once. If it fails again, report 503 instead of 401,
-        // because the user's own credentials are valid.
+        // A call that got 401 has not run, so it is safe to retry once. Report a second 401 as 503, because a 401 would
+        // wrongly tell the end user that their own credentials are invalid.
         if (isRetry) throw nodeUnreachableError(node, `${server.url} rejected this server: ${describeError(error)}`);
       }
   }
@@ -175,8 +175,8 @@ export class ServerLinks {
   }
 
   /**
-   * Runs `work` with the connect timeout. The signal passed to `work` is never aborted after `work` resolves, because
-   * that would close an upgraded connection.
+   * Runs `work` with the connect timeout. Once `work` resolves, its signal is never aborted, because an abort would
+   * close a connection that was switched to the tunnel protocol.
    */
   async #withConnectTimeout<T>(signal: Signal, work: (signal: AbortSignal) => Promise<T>): Promise<T> {
     signal?.throwIfAborted();

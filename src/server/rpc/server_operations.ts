@@ -24,9 +24,12 @@ export const offerImage = {
   request: z.object({ name: z.string() }),
   result: z.object({
     id: z.string(),
+    // True if the image was pulled without credentials.
     isPublic: z.boolean(),
     architecture: z.string().optional(),
+    // A digest of the image's layers and config. Unlike `id`, it is the same in every image store.
     content: z.string().optional(),
+    // The image's REPOSITORY@DIGEST in its registry.
     digest: z.string().optional(),
   }),
 } as const;
@@ -38,7 +41,10 @@ export const downloadImage = {
   request: z.object({ name: z.string(), id: z.string() }),
 } as const;
 
-/** Returns when each Git source was last polled. Fails with 404 on a server that does not poll. */
+/**
+ * Returns when each Git source (a repository that Wherry deploys from) was last polled. Fails with 404 if the called
+ * server is not the one that polls the sources.
+ */
 export const readSourceChecks = {
   name: "source-checks",
   allowed: "servers",
@@ -47,7 +53,10 @@ export const readSourceChecks = {
   result: z.record(z.string(), z.string()),
 } as const;
 
-/** Returns a Git source's build log after a position. Fails with 404 on a server that does not poll. */
+/**
+ * Returns the build log of the Git source `uid`, starting at `offset`. If `build` is not the ID of the latest build,
+ * returns the latest log from its start. Fails with 404 if the called server is not the one that polls the sources.
+ */
 export const readSourceBuildLog = {
   name: "source-build-log",
   allowed: "servers",

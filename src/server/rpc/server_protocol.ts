@@ -15,13 +15,14 @@ export const ServerCall = z.discriminatedUnion("purpose", [
     purpose: z.literal("operation"),
     node: z.string(),
     operation: z.string(),
+    // The permission level of the original caller.
     access: z.enum(["admins", "servers"]),
   }),
   /** Upgrades the connection to a tunnel, which carries one stream of the type in `purpose`. */
   z.object({ purpose: z.enum(["logs", "exec", "attach", "portForward"]), node: z.string() }),
   /** A request to the kubelet's HTTP API. */
   z.object({ purpose: z.literal("kubelet"), node: z.string(), path: z.string().startsWith("/") }),
-  /** A Kubernetes API request that a server with a full disk forwards on behalf of one of its components. */
+  /** A forwarded Kubernetes API request. A server with a full disk sends its components' requests to another server. */
   z.object({
     purpose: z.literal("api"),
     user: z.string(),

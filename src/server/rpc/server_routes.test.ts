@@ -20,6 +20,10 @@ const operation = (allowed: "admins" | "servers"): Operation<object, string> => 
 const pod = { namespace: "default", name: "n2", uid: "" };
 const logRequest = { pod, container: "c", follow: false, previous: false, timestamps: false };
 
+/**
+ * Starts a test cluster in which calls start at the server "n1". "n2" is another server, and "old" is a server of an
+ * earlier release. Each server responds to the test operations with its own name.
+ */
 function start() {
   const nodes = new TestNodes();
   for (const name of ["n1", "n2", "old"])

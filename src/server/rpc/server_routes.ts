@@ -1,6 +1,6 @@
 /**
- * Serves the RPC calls of other servers, in front of the API. This route accepts only the servers' RPC credentials,
- * which the API itself never accepts.
+ * Serves RPC calls from other servers, before they reach the API handler. This route accepts only the servers' RPC
+ * credentials, which are not valid for the API itself.
  */
 
 import { type CallCredentials, ExpiredCredential, timeHeader } from "../../additions/rpc/credentials.ts";
@@ -57,6 +57,7 @@ export function withServerRoutes(
   };
 
   const kubeletOf = (node: string): KubeletLink => {
+    // `true` marks the call as already forwarded, so that the router does not forward it to yet another server.
     const kubelet = router.kubelet(node, true);
     if (kubelet !== undefined) return kubelet;
     throw nodeUnreachableError(node, `its kubelet is not running, or is not connected to server "${nodeName}"`);

@@ -1,6 +1,7 @@
 /**
- * The RPC transport to a witness, a store member that votes but holds no data. It supports only the upgrade operation.
- * It uses the Raft peer connection, on which both ends are authenticated by their keys.
+ * The RPC transport to a witness, which is a Raft member that votes but stores no data. The only supported operation
+ * upgrades the witness's Wherry version. Calls use the Raft peer connection, whose ends are authenticated by their
+ * keys.
  */
 import { z } from "zod";
 import { NodeOperations } from "../../additions/rpc/handlers.ts";
@@ -22,8 +23,8 @@ const encode = (value: unknown) => new TextEncoder().encode(JSON.stringify(value
 const decode = (bytes: Uint8Array): unknown => JSON.parse(new TextDecoder().decode(bytes));
 
 /**
- * The link's timeout is this much shorter than the caller's timeout, so that the caller gets the link's more specific
- * error.
+ * A call to the witness times out this much earlier than the enclosing RPC, so that the more specific error is
+ * reported.
  */
 const marginMs = 1000;
 
@@ -40,7 +41,7 @@ export function witnessLink(
   operations.handle(upgradeOperation, async (request) => {
     const timeoutMs = timeoutMsOf(request) - marginMs;
     const bytes = await store.callWitness(id, encode(request), timeoutMs).catch((error: unknown) => {
-      // If the witness is connected but silent, it may run an older release, which ignores the request.
+      // A witness that is connected but does not respond may be running an older release, which ignores the request.
       const isConnected = store.connections().some((member) => member.id === id && member.connected);
       const why = isConnected ? "does not respond, and may need one manual upgrade" : "is unreachable";
       throw new StatusError(503, "ServiceUnavailable", `the witness "${name}" ${why} (${describeError(error)})`);
@@ -53,7 +54,7 @@ export function witnessLink(
   return { open: async (request) => operations.open(request), kubelet: undefined };
 }
 
-/** Serves a call on the witness. */
+/** Handles an upgrade request from a server. Runs on the witness. */
 export async function serveWitnessCall(installation: Installation, request: Uint8Array): Promise<Uint8Array> {
   try {
     return encode({ status: await installation.handle(NodeRequest.parse(decode(request))) });

@@ -1,6 +1,6 @@
 /**
  * Sets up the API routes for Git sources, and the poller that runs on the leader. A Git source is a repository that
- * Wherry polls and deploys from. The code is loaded when the first source is used.
+ * Wherry polls and deploys from. Their implementation is loaded when the first source is used.
  */
 
 import type { StatusReporters } from "../../additions/sources/commit_status/reporters.ts";

@@ -1,4 +1,7 @@
-/** The HTTP routes that connect a Git source with its provider: the settings of its webhook and its commit statuses. */
+/**
+ * The HTTP routes that configure a Git source's webhook and commit statuses. A Git source is a repository that Wherry
+ * deploys from, and its provider is the hosting service, such as GitHub.
+ */
 import { CommitStatusRequest } from "../../additions/sources/commit_status/commit_status.ts";
 import { disableCommitStatus, enableCommitStatus } from "../../additions/sources/commit_status/status_settings.ts";
 import type { SourceContext } from "../../additions/sources/context.ts";

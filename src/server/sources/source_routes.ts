@@ -30,19 +30,19 @@ export interface SourceRouteOptions extends Pick<Env, "clock"> {
   readonly context: SourceContext;
   readonly api: Pick<ApiServer, "core">;
   readonly rpc: Pick<Rpc, "callServers">;
-  /** Returns undefined if this server does not poll. */
+  /** Returns this server's poller. Only the leader has a poller. */
   ownPoller(): Pick<Poller, "checks" | "buildLog"> | undefined;
 }
 
-/** The route from which servers of earlier releases read the poll times. */
+/** The route that returns when each source was last polled. It exists for servers that run an earlier release. */
 const pollTimesPath = "/wherry/v1/source-checks";
 const bodyOptions: JsonBodyOptions = {
   maxBytes: 512 * 1024,
   createError: (issues) => new SourceError("Invalid", describeIssues(issues.slice(0, 10))),
 };
 /**
- * The timeout for checking a repository. It is shorter than the API's 60-second deadline, whose error would not mention
- * the repository.
+ * The timeout for checking a repository. It is shorter than the API's 60-second deadline, so that the client gets a
+ * specific error instead of a generic timeout.
  */
 const checkTimeoutMs = 55_000;
 
@@ -75,6 +75,7 @@ export async function serveSources(options: SourceRouteOptions, request: Request
     return jsonResponse(name === "" ? 201 : 200, publicSource(source, pollTimes[source.uid]));
   } catch (error) {
     if (!(error instanceof SourceError)) throw error;
+    // A hazard is a risky change that a user must approve before it is deployed.
     const hazards = error instanceof NeedsApproval ? error.hazards : undefined;
     const causes = hazards?.map((hazard) => ({ field: hazard.id, reason: hazard.kind, message: hazardText(hazard) }));
     throw new StatusError(error.reason === "Forbidden" ? 403 : 422, error.reason, error.message, causes && { causes });
@@ -111,7 +112,7 @@ async function handleSourceRequest(
 
 /**
  * Returns when each source was last polled. A follower requests the times from the leader. If no server responds, the
- * result is empty, and clients show when the status last changed instead.
+ * result is empty. Clients then fall back to the time of each source's last status change.
  */
 async function lastPollTimes({ ownPoller, rpc }: SourceRouteOptions): Promise<PollTimes> {
   const localPollTimes = ownPoller()?.checks();
@@ -139,7 +140,10 @@ async function withTimeout<T>(
   }
 }
 
-/** The log of a running build is only in the leader's memory. A finished one is stored with the source. */
+/**
+ * Returns a page of a source's build log. While the build runs, the log is only in the leader's memory. Afterwards, it
+ * is stored with the source.
+ */
 async function buildLogPage({ ownPoller, rpc }: SourceRouteOptions, source: StoredSource, query: URLSearchParams) {
   const offset = query.get("offset") || "0";
   if (!/^\d{1,15}$/.test(offset)) throw badRequest(`the offset must be a whole number, but it is "${offset}"`);

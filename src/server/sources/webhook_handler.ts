@@ -5,8 +5,9 @@ import type { HttpHandler } from "../../env/http.ts";
 export type ReceiveWebhook = (request: Request) => Promise<Response>;
 
 /**
- * Serves the push webhooks of Git sources in front of `inner`, on the API port and under the console's hostname. A
- * delivery has a signature instead of cluster credentials, and never reaches `inner`.
+ * Wraps `inner` with the route that receives push webhooks from Git providers. The route is served on the API port and
+ * under the web console's hostname. Webhook requests never reach `inner`: they are authenticated by a signature instead
+ * of cluster credentials.
  */
 export function withWebhooks(inner: HttpHandler, receive: ReceiveWebhook | undefined): HttpHandler {
   if (receive === undefined) return inner;

@@ -1,8 +1,8 @@
 /**
- * A scenario that firewall.test.ts runs as `unshare -n bun firewall_scenario.ts BACKEND`. It sets up a node with the
- * kubelet's and the proxy's kernel rules, a pod, and a neighbour on the same link. The node has a default-deny firewall
- * that contains the accept rules of release 0.1.0. Prints "done" or throws. With the BACKEND "firewalld", firewalld
- * must run in this network namespace.
+ * A scenario that firewall.test.ts runs as `unshare -n bun firewall_scenario.ts BACKEND`. It sets up a node, a pod, and
+ * a neighbouring host on the node's link. The node has the kernel rules of the kubelet and the proxy. It also has a
+ * default-deny firewall, which still contains the accept rules that Wherry 0.1.0 added. Prints "done" or throws. If
+ * BACKEND is "firewalld", that daemon must already be running in this network namespace.
  */
 import { strict as assert } from "node:assert";
 import { type ChildProcess, execFileSync, spawn } from "node:child_process";
@@ -24,7 +24,7 @@ const runInNamespace = (pid: number, command: readonly string[]) =>
 const shell = (pid: number, ...lines: string[]) => runInNamespace(pid, ["sh", "-ec", lines.join("\n")]);
 const nodePid = process.pid;
 
-/** Starts a process in a new network namespace that accepts connections on port 8080, and returns its pid. */
+/** Starts a TCP server on port 8080 in a new network namespace, and returns its pid. */
 async function startInNewNamespace(): Promise<number> {
   const listen =
     'require("node:net").createServer((s) => s.on("error", () => {})).listen(8080, "0.0.0.0", () => console.log("up"))';
@@ -49,7 +49,10 @@ function checkReachability(pid: number, open: readonly Target[], closed: readonl
   assert.deepEqual(reached, open);
 }
 
-/** Sets up the default-deny firewall. Returns a command that allows the outside host into the cluster. */
+/**
+ * Sets up the default-deny firewall. Returns a shell command that opens the firewall to 192.0.2.1, or undefined if that
+ * is not tested for this backend.
+ */
 function setUpFirewall(): string | undefined {
   if (backend === "firewalld") return undefined;
   if (backend.startsWith("iptables")) {
@@ -86,8 +89,11 @@ function setUpFirewall(): string | undefined {
 
 try {
   const [neighbour, pod] = await Promise.all([startInNewNamespace(), startInNewNamespace()]);
-  // 192.0.2.2 is this node, but not the link's primary address. The neighbour acts as an outside host (.1), as another
-  // node (.3) with its pod, and as a host that spoofs pod addresses.
+  // The node's IP is 192.0.2.2, which is deliberately not the primary address of its interface. The neighbour plays
+  // three roles:
+  // - a host outside the cluster (192.0.2.1)
+  // - another node (192.0.2.3) with a pod (10.42.1.5)
+  // - a host that spoofs pod addresses
   shell(
     nodePid,
     `ip link set lo up; ip link add up0 type veth peer name up0 netns ${neighbour}; ip link set up0 up`,
@@ -130,6 +136,7 @@ try {
     ...service({ type: "clusterIP", address: "10.43.0.1", port: 443 }, "192.0.2.2", 6443),
     ...service({ type: "nodePort", port: 30080 }, "10.42.0.2"),
     ...service({ type: "nodePort", port: 30081 }, "10.42.1.5"),
+    // The relay maps redirect traffic to a local port of the userspace proxy.
     { setName: "relays", key: "10.43.0.10 . tcp . 53", value: "5353" },
     { setName: "node_relays", key: "tcp . 80", value: "80" },
   ];

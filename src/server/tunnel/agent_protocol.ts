@@ -19,18 +19,21 @@ export const agentPaths = {
 
 /** The value of the Upgrade header. */
 export const tunnelProtocol = "wherry-tunnel/1";
-/** The reason of the Status that rejects the certificate of a removed agent. */
+/** The `Status.reason` with which a server rejects an agent that was removed from the cluster. */
 export const removedReason = "AgentRemoved";
-/** The reason of the Status that rejects a tunnel because another host with the agent's key is connected. */
+/**
+ * The `Status.reason` with which a server rejects a tunnel if another host is already connected with the same agent
+ * key.
+ */
 export const clonedReason = "AgentCloned";
 /**
- * The header of a tunnel request that identifies the agent's host. The value changes when the host reboots or changes
- * its address.
+ * The header that identifies the agent's host in a tunnel request. The value changes after a reboot or an address
+ * change.
  */
 export const hostHeader = "wherry-host";
 
 export const AgentSyncRequest = z.object({
-  /** Whether the agent serves Ingresses. If it does not, it loses the right to read their Secrets. */
+  /** Whether the agent serves Ingresses. If false, the agent loses the right to read Ingress Secrets. */
   ingress: z.boolean(),
 });
 
@@ -53,7 +56,10 @@ export const AgentSettings = z.object({
   ingress: z.boolean(),
   /** The URLs of all servers, sorted. */
   servers: z.array(z.url()),
-  /** The URL through which the agent joined, if it is not in `servers`. The agent sets this field itself. */
+  /**
+   * The URL through which the agent joined. Set only if that URL is not in `servers`. Unlike the other fields, it is
+   * set by the agent.
+   */
   entryPoint: z.url().optional(),
 });
 export type AgentSettings = z.infer<typeof AgentSettings>;

@@ -50,8 +50,8 @@ export const KubeletStreamHeader = z.discriminatedUnion("type", [
 export type KubeletStreamHeader = z.infer<typeof KubeletStreamHeader>;
 
 /**
- * The result of a request. It is sent as the reply to the stream's header, and as the last chunk when a process exits.
- * `failure` is a Kubernetes Status in JSON.
+ * The outcome of a request. The handler sends it in reply to the stream's header, to accept or reject the request. For
+ * exec and attach, a second outcome follows when the process exits. `failure` is a Kubernetes Status in JSON.
  */
 const Outcome = z.object({ failure: z.string().optional(), exitCode: z.int().optional() });
 const TerminalSize = z.tuple([z.number(), z.number()]);
@@ -170,7 +170,7 @@ function containerStream(stream: TunnelStream, toConnectionError: (error: unknow
   };
 }
 
-/** Serves a stream that `tunnelKubelet` opened. */
+/** Serves a stream that `kubeletViaTunnel` opened. */
 export async function serveKubeletStream(
   header: KubeletStreamHeader,
   stream: TunnelStream,
@@ -186,6 +186,7 @@ export async function serveKubeletStream(
   return serve();
 }
 
+/** Passes the request to the kubelet. Returns a function that transfers the request's data over `stream`. */
 async function start(header: KubeletStreamHeader, stream: TunnelStream, kubelet: KubeletLink) {
   if (header.type === "logs") {
     const chunks = await kubelet.logs(header.request, stream.signal);

@@ -16,6 +16,7 @@ import type { Tunnel } from "../../protocols/tunnel/tunnel.ts";
 import { AgentVolumeCall } from "./agent_protocol.ts";
 import { fetchViaTunnel } from "./http_stream.ts";
 
+/** `access` states whether the caller has the rights of an administrator or of a server. */
 const Call = AgentVolumeCall.extend({ access: z.enum(["admins", "servers"]) });
 const maxStatusBytes = 64 * 1024;
 
@@ -39,10 +40,11 @@ export function callOperationViaTunnel(
   { nodeName, operation, body, access, signal }: NodeOperationRequest,
 ): Promise<AsyncIterable<Uint8Array>> {
   const init = { method: "POST", body: JSON.stringify({ nodeName, operation, body, access }), signal };
+  // All node operations use the stream type "volumes", even if they do not concern volumes.
   return operationBody(nodeName, fetchViaTunnel(tunnel, "volumes", "/", init));
 }
 
-/** Serves an operation that a server sent through the tunnel. That server has already authorized it. */
+/** Serves an operation that a server sent through the tunnel. That server has already authorized the caller. */
 export async function serveOperation(handlers: NodeOperations, request: Request): Promise<Response> {
   const { body, ...call } = Call.parse(await request.json());
   try {

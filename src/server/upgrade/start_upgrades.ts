@@ -1,6 +1,6 @@
 /**
- * Runs cluster upgrades (see `upgrade/`) on a server. While no upgrade is in progress, the server only watches two
- * store keys.
+ * Runs cluster upgrades (see `upgrade/`) on a server. Between upgrades, this module does nothing but watch two store
+ * keys.
  */
 
 import type { NodeCaller } from "../../additions/rpc/operation.ts";
@@ -27,6 +27,7 @@ import type { Datastore } from "../members/membership.ts";
 import type { ServerEnv } from "../server_env.ts";
 
 const upgradeKey = keyBytes("/wherry/upgrade");
+/** The key of the ConfigMap that lists the data formats in use, and the Wherry release that each format requires. */
 const formatsKey = keyBytes(`/registry/core/configmaps/${formatsConfigMap.namespace}/${formatsConfigMap.name}`);
 const retryMs = 2000;
 
@@ -97,6 +98,7 @@ function upgradeCluster(
     async load() {
       const [stored] = (await store.range({ key: upgradeKey })).kvs;
       const upgrade = stored && Upgrade.parse(JSON.parse(new TextDecoder().decode(stored.value)));
+      // Ignore an upgrade with another cluster ID, because its record came from a restored backup.
       return { upgrade: upgrade?.clusterId === clusterId() ? upgrade : undefined, revision: stored?.modRevision ?? 0 };
     },
     async save(upgrade, revision) {
@@ -111,6 +113,7 @@ function upgradeCluster(
       cluster &&
       (async () => {
         const { takeUpgradeBackup } = await import("./upgrade_backup.ts");
+        // `false` means that the backup has no volume data.
         const archive = backupArchive({ ...api, ...env, config, client, store: cluster }, false);
         return { node: nodeName, ...(await takeUpgradeBackup(archive, config.dataDir, env)) };
       }),

@@ -7,7 +7,7 @@ const retainedBackupCount = 3;
 
 /**
  * Saves an encrypted backup in the data directory, and deletes the oldest backups there. Storing the passphrase next to
- * the backups is safe, because the data directory already contains the same secrets.
+ * the backups is safe, because the data directory already contains the secrets that the backups protect.
  */
 export async function takeUpgradeBackup(
   archive: AsyncIterable<Uint8Array>,

@@ -15,6 +15,7 @@ import type { VolumeContext } from "./volume_context.ts";
 export function registerBackupHandlers(context: VolumeContext): void {
   const { client, handlers, clock, config, env, runtime, imageOrigins, pods, lifecycle } = context;
   const { restic, disk, pool, podFiles: files, log } = env;
+  // A backup freezes (pauses) pods. Thaw any pods that an interrupted backup left frozen.
   const freezerRecovery = env.freezer?.recover().catch((error: unknown) => {
     log.error("cannot thaw the pods of an interrupted backup: run docker unpause", { error: describeError(error) });
   });

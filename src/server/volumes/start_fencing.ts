@@ -28,8 +28,8 @@ export async function startFencing(
   const events = new EventRecorder({ client, clock, log, component: "volume-fencing", host: nodeName });
   const fencedPods = new FencedPods(runtime, guard);
   const fence = new Fence({ client, events, guard, pods: fencedPods, runtime, nodeName, clock, log });
-  // Keep automatic failover off for now. Replication starts later, and replaces this callback with a check that the
-  // standby copy is up to date.
+  // Keep automatic failover disarmed until replication starts. Replication replaces this callback with a check that the
+  // volume's standby copy is up to date.
   fence.armOnlyIf(() => false);
   await fence.recover();
   const volumes = new Informer(persistentVolumeKind, { client, clock, random, log });

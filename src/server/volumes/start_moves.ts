@@ -4,6 +4,7 @@ import { describeError } from "../../env/log.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import type { VolumeContext } from "./volume_context.ts";
 
+/** Serves the RPC operations that move a volume to or from this node. */
 export function startMoves(context: VolumeContext, trash: Trash): void {
   const { config, env, lifecycle } = context;
   const log = env.log.with({ area: "volume-move" });

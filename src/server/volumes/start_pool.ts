@@ -36,9 +36,9 @@ export function startPool({ client, caller, handlers, config, env, runtime, life
     claims: informers.of(persistentVolumeClaimKind),
     volumes: informers.of(persistentVolumeKind),
     events: new EventRecorder({ client, clock, log, component: `${replicatedDriver}_${nodeName}` }),
-    // `checkCluster` verifies that all servers are new enough for replicated volumes. An agent skips it, because it may
-    // not read the servers' versions. That is safe, because every release that supports agents also supports replicated
-    // volumes.
+    // `checkCluster` verifies that all servers are new enough for replicated volumes. An agent skips the check, because
+    // it has no permission to read the servers' versions. That is safe, because every release that supports agents also
+    // supports replicated volumes.
     checkCluster: config.agent ? undefined : () => useFormat(client, "replicated-volumes"),
     isInUse: (volumeName: string) => isLocalVolumeInUse(files, podsDir, volumeName),
   };
@@ -49,7 +49,7 @@ export function startPool({ client, caller, handlers, config, env, runtime, life
   trash.registerStorage(poolStorage, {
     remove: (path) => pool.removeTrashed(path),
     contentsPathOf: (path) => `${path}/data`,
-    // Listing the volumes mounts an existing pool.
+    // List the volumes first, because that mounts the pool if it exists.
     openRoot: () => pool.volumes().then(() => pool.root),
   });
   serveSnapshots(handlers, { ...options, runtime, freezer: env.freezer, files, podsDir });
@@ -65,8 +65,8 @@ export function startPool({ client, caller, handlers, config, env, runtime, life
 }
 
 /**
- * Returns a function that looks up and caches Docker's root directory. The function waits at most a second, because the
- * pool must still be able to grow while Docker hangs.
+ * Returns a function that looks up and caches Docker's root directory. The lookup gives up after a second, so that a
+ * hanging Docker daemon cannot keep the pool from growing.
  */
 function createDockerRootDirLookup(runtime: VolumeContext["runtime"], clock: Clock): () => Promise<string | undefined> {
   let cachedRootDir: string | undefined;

@@ -40,6 +40,7 @@ export function startReplication(
     log,
     events: new EventRecorder({ client, clock, log, component: "volume-replication", host: config.nodeName }),
     snapshotTogether: (specs) => snapshotTogether(snapshotEffects, specs),
+    // Provides a strictly increasing timestamp for each round of replication.
     nextRoundTimeMs: createRoundTimeSource(clock),
     isInUse: (name) => isLocalVolumeInUse(env.podFiles, podsDir, name),
     isInTrash: async (name) =>
@@ -47,6 +48,8 @@ export function startReplication(
   };
   const replicas = new NodeReplicas(context, volumes, handlers);
   beforeMount.push((volume) => replicas.beforeMount(volume));
+  // The fence freezes a volume's pods if this node's lease on the volume expires. Replication decides when the fence
+  // may renew that lease, and when it may arm (enable) automatic failover.
   fence.renewOnlyIf((name) => replicas.mayRenew(name));
   fence.armOnlyIf((name) => replicas.mayArm(name));
   lifecycle.run("replication", replicas.run(lifecycle.stopSignal));

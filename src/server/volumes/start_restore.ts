@@ -1,6 +1,6 @@
 /**
- * Registers a node's handlers for restoring volumes (see `volumes/restore/`), and completes the restore of a cluster on
- * its first server.
+ * Registers a node's handlers for restoring volumes (see `volumes/restore/`). After a whole cluster is restored from a
+ * backup, this module also completes that restore on the first server.
  */
 
 import type { NodeCaller } from "../../additions/rpc/operation.ts";
@@ -58,6 +58,7 @@ export function startRestore(context: VolumeContext, trash: Trash): void {
       (await runtime.version()).dataDir ?? "/var/lib/docker",
     ],
     findUse: (path) => findPathUse({ nodeName, client, runtime, files }, path),
+    // A hold keeps pods from using a path while its data is being restored.
     isHeld: async (path) => (await readPathHolds(client, nodeName)).some((hold) => hold.path === path),
   });
 }
@@ -69,12 +70,11 @@ export function startRestore(context: VolumeContext, trash: Trash): void {
 const backupDelayMs = 3_600_000;
 
 /**
- * Continues a cluster restore, if `wherry restore` left a plan in the data directory. It puts a hold on every volume
- * and host path that still lacks its data, so that pods cannot use them. Await it before starting the controllers and
- * the kubelet. The data is then restored in the background.
- *
- * Scheduled backups wait for the returned `restoreFinished` promise. A backup is always overdue after a restore, so it
- * would otherwise start at once and find every volume on hold.
+ * Continues a cluster restore, if `wherry restore` left a plan in the data directory. Every volume and host path that
+ * still lacks its data gets a hold, which keeps pods from using it. The data is then restored in the background. Await
+ * this function before starting the controllers and the kubelet. The returned `restoreFinished` resolves when the
+ * restore ends, or after `maxBackupDelayMs`. Scheduled backups wait for it. Otherwise, an overdue backup would start at
+ * once and find every volume on hold.
  */
 export async function resumeClusterRestore(
   { admin: client, takeoverClient }: Pick<ApiServer, "admin" | "takeoverClient">,
@@ -89,7 +89,8 @@ export async function resumeClusterRestore(
   const log = env.log.with({ area: "restore" });
   const save = (plan: ClusterPlan) => disk.writeFileAtomic(path, encodeClusterPlan(plan), { mode: 0o600 });
   const plan = await readClusterPlan(disk, path);
-  // The takeover is the step in which this server replaces nodes of the backup, and gets their labels and workloads.
+  // In the takeover step, this server replaces nodes that are recorded in the backup, and inherits their labels and
+  // workloads.
   let { takeover } = plan;
   if (takeover === undefined) {
     const host = { nodeName, wasNode: (await env.podFiles.kindOf(new KubeletRoot(dataDir).path)) !== undefined };
@@ -104,6 +105,7 @@ export async function resumeClusterRestore(
       return takeoverClient.updateStatus(nodeKind, copy);
     };
     await applyTakeover({ client: takeoverClient, clock, log, markUnreachable }, plan, takeover);
+    // Clear the finished work. `repins` lists the workloads that selected a replaced node by name.
     takeover = { ...takeover, pods: [], repins: [], isApplied: true };
     await save({ ...plan, takeover });
   }

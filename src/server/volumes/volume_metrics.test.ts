@@ -5,6 +5,8 @@ import { volumeFamilies } from "./volume_metrics.ts";
 
 test("a lagging replicated volume without a backup reports the expected metrics", () => {
   const copiedAt = "2026-12-19T12:00:00Z";
+  // The volume's replication status. `holder` is the node with the live data, and `armed` means that automatic failover
+  // is enabled.
   const record = {
     version: 1,
     sequence: 1,

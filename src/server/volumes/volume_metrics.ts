@@ -1,4 +1,7 @@
-/** The Prometheus metrics of volume backups and standby copies. Every server reports the same series. */
+/**
+ * The Prometheus metrics of volume backups and of replicated volumes' standby copies. Every server reports the same
+ * series.
+ */
 
 import {
   isBackedUpByWherry,
@@ -46,8 +49,8 @@ async function readMetrics(client: Client, nowMs: number): Promise<string> {
 }
 
 /**
- * Returns the backup metrics of bind mounts, host paths, database dumps and images. They come from the results that the
- * last backup stored, so that a scrape does not need to list every pod.
+ * Returns the metrics of the backup items other than volumes: bind mounts, host paths, database dumps and images. The
+ * values come from the stored results of the last backup, so that a scrape does not need to list every pod.
  */
 function itemFamilies(statuses: ItemStatuses): Family[] {
   const includedItems = Object.entries(statuses).filter(([, { lastAttempt }]) => lastAttempt.result !== "excluded");
@@ -75,6 +78,9 @@ function itemFamilies(statuses: ItemStatuses): Family[] {
   ];
 }
 
+/**
+ * Returns the per-volume metrics. Each row describes one volume, and its `record` is the replication status, if any.
+ */
 export function volumeFamilies(rows: readonly VolumeProtection[], nowMs: number): Family[] {
   const gauge = (name: string, help: string, valueFor: (row: VolumeProtection) => number | undefined): Family => ({
     name,

@@ -1,7 +1,7 @@
 /**
- * Fakes for the age encryption library and gzip. The real ones need real randomness and other threads, and age takes a
- * second of CPU time for each passphrase. The fakes leave the content readable, but still detect a wrong key and a
- * damaged file.
+ * Fakes for the age encryption library and gzip. The real implementations need real randomness and other threads, and
+ * age takes a second of CPU time for each passphrase. The fakes leave the content readable, but still detect a wrong
+ * key and a damaged file.
  *
  * The recipient "age1NAME" belongs to the identity "AGE-SECRET-KEY-NAME".
  */

@@ -1,6 +1,6 @@
 /**
  * Simulates BuildKit. The image depends only on the Dockerfile, its arguments and the files that it copies. Each
- * instruction must be on one line, and stages are not distinguished.
+ * instruction must be on one line, and a multi-stage Dockerfile is treated as a single stage.
  *
  * - `FROM` fails if the image's name contains "missing".
  * - `RUN` knows `echo TEXT`, `cat /run/secrets/ID`, `sleep SECONDS`, `exit CODE`, `hang`, `allocate` (runs out of
@@ -42,6 +42,7 @@ export class SimBuilderHost implements BuilderHost {
     return this.#builder?.removed.signal.aborted === false;
   }
 
+  /** Returns the reason why this host cannot build. A simulated host can always build. */
   async problem(): Promise<string | undefined> {
     return undefined;
   }

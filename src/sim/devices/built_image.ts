@@ -1,4 +1,4 @@
-/** A simulated built image, and its archive in the format of `docker save`. The image has no layers. */
+/** An image from a simulated build, and its archive in the format of `docker save`. The image has no layers. */
 import { createHash } from "node:crypto";
 import { z } from "zod";
 import { archivedImages, scanArchive } from "../../lib/images/archive.ts";

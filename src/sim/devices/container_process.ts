@@ -5,7 +5,7 @@ import type { LogChunk } from "../../node/container/runtime.ts";
 const encoder = new TextEncoder();
 
 export class SimProcess {
-  /** Resolves to the exit code: 137 after SIGKILL, and 143 after SIGTERM (0 after `exit-on-sigterm`). */
+  /** Resolves to the exit code. SIGKILL gives 137. SIGTERM gives 143, or 0 if the script has run `exit-on-sigterm`. */
   readonly ended: Promise<number>;
   readonly #clock: Clock;
   readonly #onOutput: (chunk: LogChunk) => void;

@@ -159,7 +159,7 @@ describe("A power cut of the simulated disk", () => {
       disk.restorePower();
       const [name] = await disk.list("/d");
       const content = await disk.readFile(`/d/${name}`);
-      // The write touches three sectors of 512 bytes.
+      // Record the file's name, and which of the three written sectors survived ("#") or were lost (".").
       outcomes.add(`${name} ${[300, 600, 1100].map((at) => (content[at] === 65 ? "#" : ".")).join("")}`);
     }
     return outcomes;

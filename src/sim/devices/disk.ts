@@ -86,7 +86,7 @@ export class SimulatedDisk implements Disk {
   beforeOperation: (() => void) | undefined;
   /** Cuts the power during the operation with this number. */
   cutPowerAt: number | undefined;
-  /** Called when `cutPowerAt` triggers, so that the whole host loses power too. */
+  /** Called when `cutPowerAt` triggers. The host uses this callback to lose power together with its disk. */
   onPowerCut: (() => void) | undefined;
   /** If true, every sync reports success and does nothing. Tests use this to verify that data loss is detected. */
   ignoresSyncs = false;
@@ -154,8 +154,8 @@ export class SimulatedDisk implements Disk {
   }
 
   /**
-   * Returns the disk that a power cut would leave now if only the selected unsynced items survived. Items are numbered
-   * from 0. This disk is not changed.
+   * Returns a copy of this disk as it would be after a power cut. `survives` selects the unsynced items to keep, by
+   * their index from 0 to `unsyncedItemCount` - 1.
    */
   imageAfterPowerCut(survives: (item: number) => boolean, random: Random): SimulatedDisk {
     const image = new SimulatedDisk({ random, capacityBytes: this.capacityBytes });
@@ -189,7 +189,7 @@ export class SimulatedDisk implements Disk {
     return image;
   }
 
-  /** Every file that has a name now, or could have one after a power cut. */
+  /** Returns every file that exists now or could reappear after a power cut. */
   #contents(): Set<Content> {
     const contents = new Set([...this.#filesByPath.values(), ...this.#durableFilesByPath.values()]);
     for (const { changes } of this.#nameChanges)
@@ -242,7 +242,8 @@ export class SimulatedDisk implements Disk {
   }
 
   /**
-   * Simulates killing the process, which only invalidates its open files. Data that it passed to the kernel is kept.
+   * Simulates killing the process that uses the disk. Its open files become invalid, but unsynced writes are kept, as
+   * in the kernel's page cache.
    */
   killProcess(): void {
     this.#incarnation++;

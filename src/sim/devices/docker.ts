@@ -46,7 +46,9 @@ export class SimDocker implements SimDaemon {
   readonly containers = new Map<string, SimContainer>();
   /** The pods that volume fencing has frozen. Their containers are listed as running, but cannot write. */
   readonly frozenPods = new Set<string>();
-  /** Programs for `exec`, by name. Each returns the script to run in a container with this configuration. */
+  /**
+   * Fake programs for `exec`, by name. Each function takes the container's configuration and returns the script to run.
+   */
   readonly programs = new Map<string, (container: ContainerConfig) => readonly string[]>();
   /** Called at the instant when a container has started. */
   onStart: (containerId: string) => void = () => undefined;

@@ -6,7 +6,7 @@ import type { SimPodFiles } from "./host.ts";
 export const volumeDirectory = (volume: string) => `/var/lib/docker/volumes/${volume}/_data`;
 
 export class SimDockerVolumes implements DockerVolumes {
-  /** The volumes that were created by name. */
+  /** The names of the named (not anonymous) volumes. */
   readonly names = new Set<string>();
   /** The anonymous volumes that were kept when their containers were removed. */
   readonly keptAnonymousVolumes: string[] = [];
@@ -15,8 +15,8 @@ export class SimDockerVolumes implements DockerVolumes {
   readonly #volumePathOf: (image: string) => string | undefined;
 
   /**
-   * `volumePathOf` returns the path of an image's VOLUME instruction. For an image that the simulator built, the
-   * image's first VOLUME is used instead.
+   * `volumePathOf` returns the path that an image declares as a VOLUME. For an image from a simulated build, the first
+   * VOLUME of its Dockerfile takes precedence.
    */
   constructor(docker: SimDocker, files: SimPodFiles, volumePathOf: (image: string) => string | undefined) {
     this.#docker = docker;

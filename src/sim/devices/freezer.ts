@@ -1,6 +1,6 @@
 /**
- * Pauses simulated containers for a backup. Pausing is not enforced, so a test workload must check `isPaused` before it
- * writes.
+ * Simulates freezing (pausing) containers for a backup. The containers are only marked as paused, so a test workload
+ * must check `isPaused` before it writes.
  */
 
 import type { Freezer } from "../../additions/volumes/backup/freezer.ts";

@@ -36,6 +36,7 @@ export class SimGuard implements Guard {
     return this.#clock.monotonicMs();
   }
 
+  /** Returns the orders that an earlier node process left with the guard. */
   async readInheritedOrders(): Promise<readonly GuardOrder[] | undefined> {
     return this.#orders;
   }
@@ -55,6 +56,7 @@ export class SimGuard implements Guard {
   }
 
   async release(): Promise<void> {
+    // Stopping the guard clears the same state as a reboot.
     this.reboot();
   }
 
@@ -88,6 +90,7 @@ export class SimGuard implements Guard {
     this.#timer?.cancel();
     this.#docker.frozenPods.clear();
     const waitsMs: number[] = [];
+    // `until` is the time at which the pod's volume lease expires, or "kill" to kill the pod now.
     for (const { podUid, until } of this.#orders ?? []) {
       if (until === "kill") for (const { id } of this.#sandboxesOf(podUid)) this.#docker.stopSandbox(id);
       else if (until <= this.nowMs()) this.#docker.frozenPods.add(podUid);

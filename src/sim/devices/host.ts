@@ -18,6 +18,7 @@ const isBelow = (path: string, directory: string) => path[directory.length] === 
 
 export class SimPodFiles implements PodFiles {
   readonly files = new Map<string, { readonly content: Uint8Array; readonly mode: number }>();
+  /** The mode of each directory, by path. */
   readonly directories = new Map<string, number>([["/", 0o755]]);
   /** The source of each mount, by mount point. */
   readonly mounts = new Map<string, string>();
@@ -122,7 +123,7 @@ export class SimPodFiles implements PodFiles {
 
   async shareMounts(): Promise<void> {}
 
-  /** Mounts with private propagation: containers do not see later mounts below them. */
+  /** The mounts with private propagation. Containers do not see anything that is later mounted below these paths. */
   readonly privateMounts = new Set<string>();
 
   async receivesMountPropagation(path: string): Promise<boolean> {

@@ -15,8 +15,8 @@ export class BackupShare {
   /** The share's contents, whose paths start with `backupDirectory`. Set `capacityBytes` to simulate a full share. */
   readonly disk: SimulatedDisk;
   /**
-   * If "unmounted", the mount point remains as a directory on each host's own disk. If "missing", the mount point does
-   * not exist either.
+   * The state of the share on all hosts. "unmounted" leaves the mount point as a plain directory on each host's local
+   * disk. "missing" means that even the mount point does not exist.
    */
   state: "mounted" | "unmounted" | "missing" = "mounted";
 

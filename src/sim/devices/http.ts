@@ -12,8 +12,8 @@ import {
 } from "../../env/http.ts";
 
 /**
- * An HTTP server without a network, whose requests are function calls. It works in virtual time because Hono uses only
- * microtasks.
+ * An HTTP server without a network: each request is a function call. It works in virtual time, because the HTTP
+ * framework (Hono) uses no timers, only microtasks.
  */
 export class SimulatedHttp implements HttpServer {
   readonly #handlers = new Map<number, HttpHandler>();

@@ -8,8 +8,8 @@ export interface Neighbour {
 }
 
 /**
- * The load balancer addresses that are configured on one host. They stay configured when the node's process dies. Only
- * addresses that have a standby node are released then, so that the standby can take them over.
+ * The load balancer addresses that one host holds (has configured). If the node's process dies, an address with a
+ * standby node is released, so that the standby can take it over. The other addresses stay configured.
  */
 export class SimAddresses implements AddressLink {
   #held: readonly HeldAddress[] = [];
@@ -35,6 +35,10 @@ export class SimAddresses implements AddressLink {
     for (const { addresses } of this.#reachableHosts()) addresses.#replies.add(address);
   }
 
+  /**
+   * Returns the addresses seen in ARP traffic since the last poll, and sends new probes. The next poll returns the
+   * replies.
+   */
   async poll(targets: readonly string[], neighbours: readonly string[] = []): Promise<ArpObservations> {
     const addresses = this.#replies;
     this.#replies = new Set();

@@ -25,8 +25,8 @@ export class SimulatedNetwork implements PeerFabric {
   /** The bandwidth of each connection, in each direction. */
   bytesPerMs = 100_000;
   /**
-   * The probabilities that a frame is dropped, duplicated or reordered, which a real connection never does. All are 0
-   * by default.
+   * The probabilities that a frame is dropped, duplicated or reordered. All are 0 by default, because a real TCP
+   * connection has no such faults.
    */
   frameFaults: FrameFaults = { drop: 0, duplicate: 0, reorder: 0 };
   readonly #hosts = new Map<string, SimulatedHost>();
@@ -108,7 +108,10 @@ export class SimulatedNetwork implements PeerFabric {
     return undefined;
   }
 
-  /** Simulates SIGSTOP on the network: the host neither sends nor receives. The caller must stop its clock too. */
+  /**
+   * Simulates the network effect of SIGSTOP: the host neither sends nor receives. The caller must also stop the host's
+   * clock.
+   */
   pause(name: string): void {
     this.#setPaused(name, true);
   }
@@ -139,6 +142,7 @@ export class SimulatedHost implements PeerHost {
   /** The PeerLink for processes on this host. */
   readonly link: PeerLink;
   readonly #listeners = new Map<number, SimulatedPeerNetwork>();
+  /** The open peer networks. Each holds the Raft connections of one process on this host. */
   readonly #openNetworks = new Set<SimulatedPeerNetwork>();
   readonly #random: SeededRandom;
   #nextPort = 50_000;
@@ -167,7 +171,10 @@ export class SimulatedHost implements PeerHost {
     return this.#listeners.get(port);
   }
 
-  /** Kills the host's processes. Peers see their connections close, with or without the data in flight. */
+  /**
+   * Kills the host's processes. Peers see their connections close. Data in flight is either delivered or lost, at
+   * random.
+   */
   kill(): void {
     for (const network of [...this.#openNetworks]) network.end(this.#random.chance(0.5) ? "flush" : "reset");
   }

@@ -55,7 +55,7 @@ export class PeerEnd {
   readonly #fabric: NetworkFabric;
   #other: PeerEnd | undefined;
   #isOpen = true;
-  /** True if this end's host lost power, so the other end is not notified. */
+  /** True if this end was closed without notifying the other end, as in a power failure. */
   #isSilent = false;
   #inFlightFrames: InFlightFrame[] = [];
   #inFlightBytes = 0;

@@ -34,7 +34,10 @@ async function startThreeHosts(seed: number) {
   const address = (name: Name) => `192.0.2.${name.slice(1)}`;
   const hosts = new Map(names.map((name) => [name, network.addHost(name, address(name))]));
   const running = new Map<Name, PeerNetwork>();
-  /** For each direction, such as "n1>n2": the numbers received, with "found" and "lost" for connection events. */
+  /**
+   * The events of each direction, such as "n1>n2". An event is the number of a received frame, "found" (connected) or
+   * "lost" (disconnected).
+   */
   const received = new Map<string, (number | "lost" | "found")[]>();
   const eventsOf = (from: string, at: Name): (number | "lost" | "found")[] => {
     const pair = `${nameOf.get(from)}>${at}`;

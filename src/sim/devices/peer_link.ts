@@ -18,7 +18,10 @@ const dialTimeoutMs = 1000;
 
 /** The part of the network that one process's peer link uses. */
 export interface PeerFabric extends NetworkFabric {
-  /** Resolves an address such as "192.0.2.7:2380" from the host `from`. Undefined if no host has it. */
+  /**
+   * Resolves an address such as "192.0.2.7:2380", as seen from the host `from`. Returns undefined if no host has the
+   * IP.
+   */
   find(
     address: string,
     from: PeerHost,
@@ -29,7 +32,7 @@ interface Dial {
   timer: Timer | undefined;
   failures: number;
   nextAddress: number;
-  /** The last failure reason, so that a repeated one is traced only once. */
+  /** The reason for the last failure. It is used to avoid tracing the same reason repeatedly. */
   lastFailure: string | undefined;
 }
 
@@ -41,6 +44,7 @@ export class SimulatedPeerNetwork implements PeerNetwork, EndOwner {
   readonly peerHost: PeerHost;
   readonly port: number;
   readonly publicKey: string;
+  /** The version of the process's executable. */
   readonly build: string | undefined;
   readonly #fabric: PeerFabric;
   readonly #options: PeerLinkOptions;
@@ -124,7 +128,10 @@ export class SimulatedPeerNetwork implements PeerNetwork, EndOwner {
     this.end("flush");
   }
 
-  /** Shuts the link down, because the process closed it, was killed or lost power. The handler gets no more events. */
+  /**
+   * Shuts the link down. The handler gets no more events. `mode` sets what the peers receive: the frames in flight and
+   * then EOF ("flush"), only EOF ("reset"), or nothing ("silence").
+   */
   end(mode: "flush" | "reset" | "silence"): void {
     if (this.#isClosed) return;
     this.#isClosed = true;

@@ -66,6 +66,7 @@ export class SimulatedPki implements Pki {
     return info;
   }
 
+  /** Creates the key and the stub CSR for a PodCertificateRequest. */
   async createStubRequest(keyType: string): Promise<StubRequest> {
     const key = `${keyType} ${await this.createKey()}\n`;
     return { privateKeyPem: key, requestBase64: btoa(key) };

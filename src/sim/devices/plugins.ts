@@ -20,7 +20,7 @@ export class SimPlugins implements PluginLink {
   /** The plugins by socket path. `methods` is null if the socket file exists but no process listens. */
   readonly #plugins = new Map<string, { readonly id: string; methods: GrpcMethods | null }>();
   readonly #watchers = new Set<{ readonly directory: string; changed(): void }>();
-  /** Maps the function that ends each open stream to the stream's socket path. */
+  /** The open streams. The key is a function that ends the stream, and the value is the socket path. */
   readonly #streams = new Map<(error: GrpcError) => void, string>();
   #lastSocketId = 0;
 

@@ -24,7 +24,7 @@ export class SimPodNetwork implements PodNetwork {
   readonly #isAlive: (podUid: string) => boolean;
 
   /**
-   * `isAlive` reports whether a pod's network namespace exists. When the namespace is deleted, the kernel also removes
+   * `hasNetns` reports whether a pod's network namespace exists. When the namespace is deleted, the kernel also removes
    * the pod's network interface.
    */
   constructor(clock: Clock, isAlive: (podUid: string) => boolean = () => true) {

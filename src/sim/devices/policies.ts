@@ -6,7 +6,7 @@ export class SimPolicies implements PolicyLink {
   view: PolicyView | undefined;
   /** The number of successful `apply` calls. */
   applyCount = 0;
-  /** A fault: if set, `apply` fails with this message. */
+  /** Fault injection: if set, `apply` fails with this message. */
   applyError: string | undefined;
 
   async apply(view: PolicyView | undefined): Promise<void> {

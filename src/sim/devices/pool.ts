@@ -36,7 +36,7 @@ const sizeOf = (contents: Contents) => Object.values(contents).reduce((sum, text
 const isEqual = (first: Contents, other: Contents) => JSON.stringify(first) === JSON.stringify(other);
 
 export class SimPool implements Pool {
-  /** If set, the node does not support a pool, and this is the reason. */
+  /** The reason why the node cannot have a pool. Set it to simulate such a node. */
   unsupported: string | undefined;
   /** Set to make the pool's disk disappear. */
   isMissing = false;
@@ -197,6 +197,7 @@ export class SimPool implements Pool {
   async snapshotBytes(volume: string, name: string): Promise<{ totalBytes: number; exclusiveBytes: number }> {
     this.#requireSnapshot(volume, name);
     const contents = this.read(volume, name) ?? {};
+    // `undefined` stands for the volume's live data.
     const names = [undefined, ...this.#listSnapshots(volume).map((snapshot) => snapshot.name)].filter(
       (each) => each !== name,
     );
@@ -286,6 +287,7 @@ export class SimPool implements Pool {
     return this.#storeSnapshot(volume, name, stream.id, stream.contents);
   }
 
+  /** Replaces the volume's data with a clone of `snapshot`. The old data is preserved in a snapshot named `keepAs`. */
   async clone(volume: string, snapshot: string, options: { keepAs: string; limitBytes: number }): Promise<void> {
     this.#requireSnapshot(volume, snapshot);
     this.#checkSpace();
@@ -300,6 +302,7 @@ export class SimPool implements Pool {
     await this.#files.removeTree(this.dataPath(volume));
   }
 
+  /** Creates an empty staging directory for a restore of about `bytes`, and returns its path. */
   async stage(volume: string, bytes: number): Promise<string> {
     const stage = `${this.directoryOf(volume)}/stage`;
     this.#initialize();
@@ -321,6 +324,7 @@ export class SimPool implements Pool {
     if (this.#checkInitialized()) await this.#files.removeTree(`${this.directoryOf(volume)}/stage`);
   }
 
+  /** The epoch and the lineage (below) are replication metadata, which the pool stores next to the volume's data. */
   async readEpoch(volume: string): Promise<number | undefined> {
     const text = this.#checkInitialized() ? this.#files.text(`${this.directoryOf(volume)}/epoch`) : undefined;
     return text === undefined ? undefined : Number(text);
@@ -351,7 +355,7 @@ export class SimPool implements Pool {
     if (!this.#isInitialized || this.isMissing) throw new PoolError("NoPool", `the pool at ${this.root} is missing`);
   }
 
-  /** Whether the pool has been initialized. Throws if it has, but its disk is missing. */
+  /** Whether the pool has been initialized. Throws if the disk of an initialized pool is missing. */
   #checkInitialized(): boolean {
     if (this.#isInitialized) this.#requirePool();
     return this.#isInitialized;

@@ -28,22 +28,28 @@ export interface SimResticOptions {
   readonly files: SimPodFiles;
 }
 
-/** `content` is a tree for a directory, and Latin-1 text for a stream. */
+/**
+ * A stored snapshot. `content` is a file tree if a directory was backed up, and Latin-1 text for a single file or a
+ * stream.
+ */
 type StoredSnapshot = Snapshot & { readonly content: FileTree | string };
 
 export class SimRestic implements Restic {
   /**
-   * The installed version, or undefined if restic is not installed. From 0.17 on, restic saves an empty stream and
-   * reports it as unreadable, instead of failing.
+   * The installed version, or undefined if restic is not installed. The version affects backups of an empty stream:
+   * they fail before 0.17, and from 0.17 on they are saved but reported as unreadable.
    */
   installedVersion: string | undefined = "0.14.0";
   /** How long each command takes. */
   commandMs = 50;
   /** An injected fault: if this returns true for a directory, its backup skips one file. */
   isUnreadable: (directory: string) => boolean = () => false;
-  /** A fault: `check` and `restore` find damage. */
+  /** An injected fault: if true, `check` and `restore` report a damaged repository. */
   isDamaged = false;
-  /** If set, `check` finds the damage only when it checks the data subset with this number. */
+  /**
+   * Limits the damage to the data subset with this number (see `restic check --read-data-subset`). Checks of other
+   * subsets pass.
+   */
   damagedPart: number | undefined;
   readonly options: SimResticOptions;
   #killController = new AbortController();
@@ -242,8 +248,8 @@ class SimRepository implements ResticRepository {
 const bytesOf = (content: FileTree | string) => (typeof content === "string" ? content.length : treeBytes(content));
 
 /**
- * Converts an exclude pattern into a regular expression. The expression matches an absolute path if the pattern matches
- * that path or one of its parents.
+ * Converts an exclude pattern into a regular expression for absolute paths. It matches the excluded paths and
+ * everything below them.
  */
 function excludePattern(pattern: string): RegExp {
   const wildcards: Record<string, string> = { "/**": "(/.*)?", "*": "[^/]*", "?": "[^/]" };

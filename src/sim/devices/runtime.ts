@@ -298,6 +298,7 @@ export class SimRuntime implements ContainerRuntime {
         await sleep(this.#docker.clock, 100, signal);
         continue;
       }
+      // Start with an event for no particular pod, which signals that the stream has (re)connected.
       const queue: (RuntimeEvent | "cut")[] = [{ type: "other", podUid: "" }];
       let wake: () => void = () => undefined;
       const unsubscribe = this.#docker.listen((event) => {
@@ -351,7 +352,7 @@ export class SimRuntime implements ContainerRuntime {
     if (this.#docker.image(tag) === undefined) throw new RuntimeError("NotFound", `Cannot save the image ${tag}`);
     const built = this.#docker.builtImage(tag);
     if (built !== undefined) return imageArchive(tag, built);
-    // The archive of an image that the simulator did not build contains only the image's name.
+    // Only images from a simulated build have a tar archive. For any other image, the archive is just the image's name.
     return (async function* () {
       yield new TextEncoder().encode(tag);
     })();

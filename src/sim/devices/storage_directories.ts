@@ -1,7 +1,7 @@
 import type { StorageDirectories } from "../../node/local_path/storage_directories.ts";
 import type { SimPodFiles } from "./host.ts";
 
-/** The directories of a simulated host's local volumes, on the same disk as its pods' files. */
+/** Manages the local-volume directories of a simulated host. They are on the same simulated disk as the pods' files. */
 export class SimStorageDirectories implements StorageDirectories {
   readonly #files: SimPodFiles;
   /** The quota of each directory, in bytes. Empty unless `hasQuotas` is set. */

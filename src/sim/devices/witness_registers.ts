@@ -1,6 +1,7 @@
 /**
- * Simulates a Raft witness that has no process, and instead keeps its voting state in compare-and-swap registers that
- * all members can reach. The registers can be slow or unavailable.
+ * Simulates a storage-backed Raft witness. A witness is a member that votes but stores no log. This kind runs no
+ * process: its voting state is kept in a compare-and-swap register that the other members read and write. Tests can
+ * make the registers slow or unavailable.
  */
 import { type Clock, sleep } from "../../env/clock.ts";
 import { emptyWitnessRecord, type WitnessRecord, type WitnessRegister } from "../../raft/raft.ts";

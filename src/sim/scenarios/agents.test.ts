@@ -26,6 +26,10 @@ setDefaultTimeout(simulationTimeoutMs);
 const namespace = "default";
 const mergePatch = "application/merge-patch+json";
 
+/**
+ * Returns helpers for testing agents. An agent is a worker node that runs no API server and connects to the servers
+ * through a tunnel.
+ */
 function agentTestHelpers(sim: Simulation, server: SimulatedNode) {
   const { clock } = sim;
   const complete = <T>(work: Promise<T>) => clock.complete(work, 60_000);
@@ -77,7 +81,10 @@ function agentTestHelpers(sim: Simulation, server: SimulatedNode) {
       const request = new Request(`https://n1:6443${path}`, { ...init, headers: { authorization: `Bearer ${token}` } });
       return complete(via.http.fetch(6443, request, peer));
     },
-    /** Sends a request with an agent's certificate, outside its tunnel. */
+    /**
+     * Sends a request directly to the API port instead of through the tunnel, authenticated with the agent's
+     * certificate.
+     */
     async asAgent(agent: SimulatedNode, path: string, init: RequestInit = {}) {
       const certificate = JSON.parse(
         new TextDecoder().decode(await agent.disk.readFile("/var/lib/wherry/pki/node.crt")),
@@ -211,7 +218,8 @@ test("an agent reads only what its pods and its proxy need, and writes only its 
     expect(await outcome(client.delete(persistentVolumeKind, { name: "on-n1" }))).toContain("on its own disk");
     expect(await outcome(client.delete(persistentVolumeClaimKind, claim.metadata))).toStartWith("403");
 
-    // An agent can give up its right to read the Secrets of Ingresses without a token, but needs a token to regain it.
+    // An agent that restarts with Ingress disabled loses its permission to read the Secrets of Ingresses. Enabling
+    // Ingress again restores that permission only if the agent presents a join token.
     const restart = async (flags: readonly string[]) => {
       ingressAgent.kill();
       Object.assign(ingressAgent.config, { token: undefined, disable: flags });
@@ -336,7 +344,7 @@ test("an agent stays Ready as long as it reaches one server", async () => {
       agents: [{ name: "a1", servers: ["n1", "n2", "n3"] }],
     });
 
-    // The agent's server is cut off from the other servers, but not from the agent.
+    // Cut off n1, through which the agent joined, from the other servers. The agent can still reach all three.
     network.partition(["n1"], ["n2", "n3"]);
     await sim.clock.advance(30_000);
     await run("one", "a1", {}, n2);
@@ -425,6 +433,7 @@ test("a node's labels and taints follow its flags across restarts", async () => 
 test("an agent can host a replicated volume, but cannot access another node's", async () => {
   await simulate(8, async (sim) => {
     const { complete, admin, run, join, until, asAgent, outcome } = await oneServer(sim);
+    // The holder is the node with a volume's primary copy, and the standby has its replica.
     const [holder, otherAgent] = [await join(1), await join(2)];
     const resources = { requests: { storage: "1Gi" } };
     const spec = { storageClassName: "replicated", accessModes: ["ReadWriteOnce"], resources };

@@ -69,6 +69,8 @@ async function deployDatabase(sim: Simulation, nodes: SimulatedNode[], parameter
   const counters = ({ pool }: SimulatedNode, snapshot?: string) =>
     volumeNames.map((name) => Number(pool.read(name, snapshot)?.counter ?? 0));
   const state = { isIdle: false };
+  // Simulates the database until the simulation ends: increments the counter in both volumes on any node where the pod
+  // runs.
   const write = async () => {
     for (; !sim.signal.aborted; await sleep(clock, 300, sim.signal))
       for (const node of nodes.filter(hasWritingPod)) {
@@ -78,6 +80,8 @@ async function deployDatabase(sim: Simulation, nodes: SimulatedNode[], parameter
           for (const name of volumeNames) node.pool.write(name, "counter", `${first + 1}`, { sync: true });
       }
   };
+  // Waits until both volumes have an up-to-date replica. If the StorageClass sets `failoverAfter`, also waits until
+  // automatic failover is enabled (`armed`).
   const untilProtected = () =>
     untilAll("protected", (record) => record.state === "Protected" && record.armed === "failoverAfter" in parameters);
   return {
@@ -86,7 +90,7 @@ async function deployDatabase(sim: Simulation, nodes: SimulatedNode[], parameter
     wait: (ms: number) => sleep(clock, ms),
     runsOn: (node: SimulatedNode) => until(`running on ${node.name}`, () => hasWritingPod(node)),
     wherry: (...argv: string[]) => runWherry(sim, third, argv),
-    /** Lists the snapshots that a node took of its old data before that data was replaced. */
+    /** Lists the safety snapshots that a node took before its copy of the data was replaced. */
     kept: async ({ pool }: SimulatedNode) =>
       (await pool.snapshots(volumeNames[0] ?? "")).map(({ name }) => name).filter((name) => name.startsWith("kept-")),
   };

@@ -116,7 +116,10 @@ const webOnPort = (port: number, extraFields: object = {}) =>
     labels: { "traefik.http.routers.a.rule": `Host(\`p${port}.test\`)` },
     ...extraFields,
   });
-/** Returns two results per port: whether the port responds, and whether its hostname does. */
+/**
+ * Returns two booleans for each port: whether the node responds on that port, and whether the matching Ingress host
+ * (such as p8080.test) responds.
+ */
 const areOpen = async ({ cluster }: Shop, ...ports: number[]) => {
   await cluster.sleep(5000);
   const endpoints = ports.flatMap((port) => [{ address: "node", port } as const, { host: `p${port}.test` }]);
@@ -196,6 +199,7 @@ scenario("files saved by an earlier release are deleted with their last workload
     ["a", true],
     ["b", false],
   ] as const) {
+    // `forgets` asks the server to delete the saved manifests too.
     await cluster.post(`${deployPath}/remove`, { namespace: "shop", workloads: [ref(name)], forgets: true });
     expect((await shop.must("get secrets -n shop")).includes("wherry-deploy-tools")).toBe(isKept);
   }

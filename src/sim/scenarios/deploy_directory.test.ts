@@ -6,6 +6,10 @@ import { checkout, composeFile, configMap, type Shop, scenario, service } from "
 const dockerfile = (...lines: string[]) => ({
   Dockerfile: ["FROM base", "ENV PROJECT=shop SERVICE=web", "EXPOSE 80", ...lines].join("\n"),
 });
+/**
+ * Returns a project whose web image sets the environment variable LEVEL. Tests read LEVEL to see which version is
+ * running.
+ */
 const project = (level: number, web: object = {}) => ({
   ...composeFile({ web: { build: ".", restart: "always", ...web } }, service("db")),
   ...dockerfile(`ARG LEVEL=${level}`, "ENV LEVEL=$LEVEL"),

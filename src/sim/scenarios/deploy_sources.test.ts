@@ -20,8 +20,8 @@ const deployment = (container: object = {}) =>
   });
 
 /**
- * Converts a source to the state in which an earlier release would have left it: no deploy record, no object UIDs and
- * no applied-by annotations.
+ * Makes a source look as if an older Wherry version had deployed it. Removes the object UIDs, the applied-by
+ * annotations and the deploy record (a ConfigMap that lists what was deployed).
  */
 async function asEarlierRelease(shop: Shop, name: string, recordName: string): Promise<void> {
   const { deployment: _, objects, ...otherFields } = (await shop.source(name)).status;

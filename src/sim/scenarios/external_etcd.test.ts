@@ -16,6 +16,7 @@ await loadLazyModules();
 
 const setSchedule = "backup schedule @daily --to /mnt/backups";
 const reason = "scheduled backups do not run with an external etcd";
+/** `set` is the time at which the schedule was configured, and `seal` holds the encryption settings. */
 const schedule: BackupSchedule = {
   ...{ version: 1, set: "2026-01-01T00:00:00Z", schedule: "@daily", to: "/mnt/backups" },
   ...{ keep: 3, seal: { passphrase: "correct horse" } },

@@ -1,6 +1,7 @@
 /**
- * Tests the fencing of a replicated volume in a cluster of three servers. While automatic failover is armed (enabled),
- * the holder, which is the node with the primary copy, freezes the volume's pods if it loses contact with the quorum.
+ * Tests the fencing of a replicated volume in a cluster of three servers. The holder is the node with the primary copy.
+ * While automatic failover is enabled ("armed"), the holder runs a guard process. The guard freezes the volume's pods
+ * if the holder loses contact with the quorum.
  */
 import { expect, setDefaultTimeout, test } from "bun:test";
 import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";

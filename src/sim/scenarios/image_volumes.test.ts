@@ -133,7 +133,8 @@ test("the anonymous volume of a container from an earlier release is reused", as
     const original = await mounted();
     node.kill();
     await start(true);
-    // Restart Docker, so that at the node's next start the container that owns the volume is no longer the newest.
+    // Restart Docker, so that the pod gets a new container. When the node next starts, the anonymous volume therefore
+    // belongs to an older, exited container.
     node.engine.restart();
     await mounted();
     expect(await mounted()).toEqual(original);

@@ -302,6 +302,8 @@ test("no container starts on a volume with a hold annotation, even after a power
       [...node.engine.containers.values()].filter(
         ({ state, config }) => state === "running" && config.name === "nginx",
       );
+    // A hold locks a volume against pods during a maintenance operation. `finish` is the command that completes the
+    // operation.
     await complete(
       takeHold({ client, clock }, name, { operation: "test", reason: "of a test", finish: "wherry finish" }),
     );

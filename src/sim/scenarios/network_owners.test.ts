@@ -24,7 +24,10 @@ const loadBalancerSpec = (...ports: number[]) => ({
 });
 const web = (namespace: string) => ({ namespace, name: "web" });
 
-/** Returns the namespaces to which a node's proxy routes the hostname shop.test, port 7102 and the API port. */
+/**
+ * Returns the namespaces that receive traffic from a node's proxy. There is one list each for the hostname shop.test,
+ * port 7102 and the API port.
+ */
 function servedBy({ proxy: { state } }: SimulatedNode) {
   const routes = state?.http?.listeners[0]?.hosts.find(({ name }) => name === "shop.test")?.routes ?? [];
   const namespacesOnPort = (port: number) => [

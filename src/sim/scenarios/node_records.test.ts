@@ -64,7 +64,10 @@ async function startCluster(sim: Simulation, size: 1 | 3) {
     admin: n1.client,
     agent: async (number: number, ...flags: string[]) => up(await agentOf(sim, n1, number, { flags })),
     outcome: (work: Promise<unknown>) => complete(work.then(() => "ok", describeError)),
-    /** Creates another host with a copy of the agent's identity. This also simulates the same host at a new address. */
+    /**
+     * Creates another host with a copy of the agent's identity files. To the servers, the copy looks like the original
+     * host with a new address.
+     */
     async copyOf(agent: SimulatedNode) {
       const copy = host("--agent", "--node-name", agent.name);
       await complete(copy.disk.makeDirectory(`${dataDir}/pki`));
@@ -250,6 +253,7 @@ describe("node names", () => {
       expect(results.map(({ status }) => status).sort()).toEqual(["fulfilled", "rejected"]);
     }));
 
+  // A witness is a Raft member that only votes. It serves no API and runs no pods.
   test("a witness cannot join with an API URL or with a name that is in use", () =>
     simulate(8, async (sim) => {
       const { agent, http, joinToken, complete, admin } = await startCluster(sim, 3);

@@ -58,7 +58,7 @@ async function boot(sim: Simulation) {
   };
   const phaseOf = async (name: string) => (await client.get(podKind, { namespace, name })).status.phase;
   const running = (name: string) => until(`pod ${name}`, async () => (await phaseOf(name)) === "Running");
-  /** Creates a claim, and a pod of the same name that uses it. */
+  /** Creates a claim, and a pod of the same name that mounts the claim. Returns the PersistentVolume's name. */
   const install = async (name: string, overrides: PersistentVolumeClaim["spec"] = {}) => {
     const resources = { requests: { storage: "1Gi" } };
     const spec = { storageClassName: "replicated", accessModes: ["ReadWriteOnce" as const], resources, ...overrides };
@@ -105,8 +105,10 @@ test("a replicated volume can be provisioned, expanded, rolled back and deleted"
     pool.write(volume, "file", "two");
     pool.isFull = true;
     await expect(complete(rollBack(cluster, dataClaim, "good")).catch(String)).resolves.toContain("is full");
+    // The failed rollback must leave no hold, which is the lock that keeps pods from using a volume.
     expect(holdOf(await complete(client.get(persistentVolumeKind, { name: volume })))).toBeUndefined();
     pool.isFull = false;
+    // `keptAs` names the snapshot that preserves the data from before the rollback.
     const { keptAs } = await complete(rollBack(cluster, dataClaim, "good"));
     await running("data");
     expect([pool.read(volume), pool.read(volume, keptAs)]).toEqual([{ file: "one" }, { file: "two" }]);
@@ -129,6 +131,7 @@ test("the volumes of a deleted workload are rolled back together or not at all",
     const [volumeName = ""] = names;
     const write = (text: string) => names.map((name) => node.pool.write(name, "file", text));
     const read = () => names.map((name) => node.pool.read(name)?.file);
+    // Volumes that one pod uses together form a group, and are snapshotted and rolled back together.
     const isGrouped = async () =>
       replicaRecordOf(await client.get(persistentVolumeKind, { name: volumeName }))?.group !== undefined;
     const deletePods = async (...pods: string[]) => {
@@ -147,8 +150,7 @@ test("the volumes of a deleted workload are rolled back together or not at all",
     await complete(rollBack(cluster, dataClaim, "good"));
     expect(read()).toEqual(["one", "one"]);
 
-    // Volumes that one pod uses together form a group. Start a pod that uses only one of them, which dissolves the
-    // group.
+    // Dissolve the group by starting a pod that uses only one of the volumes.
     write("three");
     await createPod("repair", "data");
     await until("the end of the group", async () => !(await isGrouped()));
@@ -156,7 +158,8 @@ test("the volumes of a deleted workload are rolled back together or not at all",
       'together with claim "log"',
     );
 
-    // Simulate a client of an earlier release, which rolls back one volume and sends no `keepAs`.
+    // Simulate an older Wherry client, which asks the node to roll back a single volume and omits the `keepAs`
+    // argument.
     await deletePods("repair");
     await complete(takeHold(cluster, volumeName, { operation: "rollback", reason: "of a test", finish: "none" }));
     const legacyRollback = cluster.caller.call(node.name, rollbackOperation, { volumeName, name: "good" });

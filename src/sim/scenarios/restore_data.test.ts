@@ -120,6 +120,8 @@ function createHost(sim: Simulation, name: string, snapshots: readonly Snapshot[
         return `${config.pod.namespace}/${config.pod.name} ${text}`;
       })
       .sort();
+  // Advances the clock by up to `ms`, and checks every 100 ms that no pod runs on incomplete data. Returns the final
+  // pod data.
   const watch = async (ms: number, until = (_running: string[]) => false) => {
     for (let waited = 0; waited < ms && !until(runningPodData()); waited += 100) await clock.advance(100);
     return runningPodData();
@@ -138,8 +140,8 @@ function createHost(sim: Simulation, name: string, snapshots: readonly Snapshot[
 }
 
 /**
- * Starts a cluster with the StatefulSet `db` and backs it up. Only n1 is a real node, and runs `db-0`. Any other node
- * exists only as a Node object, with one more replica assigned to it.
+ * Starts a cluster with the StatefulSet `db`, which has one replica per node, and backs it up. Only n1 is fully
+ * simulated, and runs `db-0`. The other nodes exist only as Node objects.
  */
 async function startBackedUpShop(sim: Simulation, nodeNames: readonly string[]) {
   const snapshots: Snapshot[] = [];
@@ -231,6 +233,7 @@ test("a restore on an original host keeps its data and waits for the other nodes
     await complete(node.start());
     expect((await nodes()).slice(1)).toEqual(["n2 Unknown", "n3 Unknown"]);
     expect(await watch(10_000)).toEqual(["shop/db-0 live"]);
+    // The missing nodes' volumes have a hold, which keeps pods from using them. Its reason suggests a command.
     const reasons = (await complete(client.list(persistentVolumeKind))).items.flatMap(
       (each) => holdOf(each)?.reason ?? [],
     );
@@ -284,6 +287,7 @@ test("an in-place restore of a PVC survives a failure and a power cut", async ()
     await complete(node.start());
     expect(await watch(10_000)).toEqual([]);
     const [heldVolume] = (await complete(node.client.list(persistentVolumeKind))).items;
+    // The hold's `finish` field is the command that completes the interrupted restore.
     expect(heldVolume && holdOf(heldVolume)?.finish).toBe(
       `wherry restore /backups/${archive} --namespace shop --volume data-db-0 --in-place`,
     );

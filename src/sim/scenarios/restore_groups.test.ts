@@ -266,7 +266,7 @@ async function startBackedUpProject(sim: Simulation, ...volumes: { name: string 
   return shop;
 }
 
-/** Fails the first move of a matching directory to the trash. */
+/** Injects one failure: the next attempt to move a directory that matches `source` to the trash fails. */
 function failOnce({ storageDirectories }: SimulatedNode, source: RegExp): void {
   const move = storageDirectories.move.bind(storageDirectories);
   storageDirectories.move = (from, to) => {

@@ -78,7 +78,7 @@ async function boot(sim: Simulation) {
         items.map(({ metadata, spec, status }) => [metadata.name, `${status.phase} ${spec.volumeName ?? ""}`]),
       );
     },
-    /** Takes a backup and deletes the namespace. Returns a function that restores it. */
+    /** Takes a backup and deletes the namespace. Returns a function that restores the namespace. */
     async backUpAndDeleteNamespace() {
       const headers = { authorization: `Bearer ${token}` };
       const { body } = await complete(httpClient.fetch("https://boat:6443/wherry/v1/backup", { headers }));
@@ -174,6 +174,7 @@ test("a PVC is not bound to a different volume if its original volume is unavail
       nfsVolume("free"),
       nfsVolume("same-class", { storageClassName: "delete" }),
     ]);
+    // Pretend that the backup came from a cluster with a different UID.
     const { code, text } = await restore("another cluster");
     expect([code, await claims()]).toEqual([
       1,

@@ -1,4 +1,7 @@
-/** Tests the first start of a restored cluster that had a server and an agent. */
+/**
+ * Tests the first start of a cluster after it is restored from a backup. The cluster had a server (n1) and an agent
+ * (the worker node a1).
+ */
 import { expect, setDefaultTimeout, test } from "bun:test";
 import { parseBackupName } from "../../additions/backup/names.ts";
 import { sleep } from "../../env/clock.ts";
@@ -321,8 +324,8 @@ test("status reports the backup that was restored", () =>
     agent.cutPower();
     await restoreStore();
     const { stdout } = await run("status");
-    // Compare with the time in the file name, not with `data.last`, which is the start of the run. They can differ,
-    // because simulated time passes while a module is loaded.
+    // Expect the time in the backup's file name. `data.last` is when the backup run started, which can be earlier,
+    // because simulated time passes while a module loads.
     expect(stdout).toContain(`last taken ${parseBackupName(data.file)?.created}`);
     expect(stdout.match(/, backed up \S+ ago/g)).toHaveLength(4);
   }));

@@ -185,6 +185,7 @@ test.each(["moved away", "released"])(
       expect(stdout.replace(/\s+/g, " ")).toContain(
         `already has data for bind mount ${bindMountPath} of default, but none for`,
       );
+      // `wherry why` suggests a patch command that accepts the existing files and lets the pod start.
       const [, command = "", patch = ""] = /run: wherry (patch .*?) '(.*?)'/.exec(stdout.replace(/\s+/g, " ")) ?? [];
       const refused = await run("restore /mnt/backups -n default");
       expect(refused).toMatchObject({ code: 1, stderr: expect.stringContaining("is held") });

@@ -1,6 +1,6 @@
 /**
- * Helpers for tests that deploy a Compose project named "shop" on a simulated server, through the command line, the
- * deploy route or a Git source.
+ * Helpers for tests that deploy a Compose project named "shop" on a simulated server, through the command line, the web
+ * console's deploy API or a Git source.
  */
 import { expect, test } from "bun:test";
 import { DeploymentRecord } from "../../additions/deploy/record/record.ts";
@@ -65,7 +65,10 @@ export class Shop {
     return parseReleases(JSON.stringify(items)).map(({ number, outcome }) => `${number} ${outcome}`);
   }
 
-  /** The variable LEVEL of each running service that has it, after terminating containers have exited. */
+  /**
+   * Returns the LEVEL environment variable of each running service. Tests use LEVEL to tell which version runs. Waits
+   * first for terminating containers to exit.
+   */
   async levels(): Promise<Record<string, string>> {
     await this.cluster.sleep(3000);
     const levels: Record<string, string> = {};

@@ -3,6 +3,7 @@ import { expect } from "bun:test";
 import { SourceInspection, sourceInspectionPath } from "../../additions/sources/source.ts";
 import { checkout, composeFile, type Shop, scenario, service } from "./shop.test_support.ts";
 
+/** The environment variable LEVEL shows which version of the app is running. */
 const dockerfile = (level: number, ...steps: string[]) =>
   ["FROM scratch", "COPY . /", `ENV PROJECT=shop SERVICE=web LEVEL=${level}`, "EXPOSE 3000", ...steps].join("\n");
 const pushApp = ({ cluster }: Shop, level: number, ...steps: string[]) =>

@@ -1,4 +1,8 @@
-/** Tests the push webhooks and commit statuses of Git sources, on a simulated server with a fake Git provider. */
+/**
+ * Tests the push webhooks and commit statuses of Git sources (repositories that Wherry deploys from), on a simulated
+ * server with a fake Git provider. A "delivery" is one webhook request. A commit gets the status "warning" if a newer
+ * commit supersedes it.
+ */
 import { expect } from "bun:test";
 import { createHmac } from "node:crypto";
 import { WebhookSetup } from "../../additions/sources/webhooks/webhook.ts";

@@ -23,7 +23,7 @@ const versionsWith = (storageVersion: string) =>
 
 /**
  * Creates a CRD and three of its objects ("boats"), stored as v1, and then changes the CRD's storage version to v2. The
- * migration controller does not run until `lead` is called.
+ * migration controller does not run until `startController` is called.
  */
 async function setUpOutdatedBoats(sim: Simulation) {
   const plane = await startControlPlane(sim, { onlyApi: true });
@@ -71,8 +71,8 @@ async function setUpOutdatedBoats(sim: Simulation) {
       );
     },
     /**
-     * Starts the migration controller, as a newly elected leader does, and returns a function that stops it. `before`
-     * is called before each request, and may throw to fail it.
+     * Starts the migration controller, as a newly elected leader does, and returns a function that stops the
+     * controller. `beforeRequest` may throw to make a request fail.
      */
     lead(before: (call: ApiCall) => void = () => undefined) {
       const term = new AbortController();

@@ -5,9 +5,10 @@ import { Pod } from "../../kinds/core/pod.ts";
 import { strategicMerge } from "../../kinds/machinery/patch/strategic_merge.ts";
 
 /**
- * Tests client-side `kubectl apply`: a patch is computed from the last applied, the new and the live object, and the
- * server merges it. In the model, new values win, values dropped since the last apply are removed, and other writers'
- * values stay.
+ * Tests the three-way merge of client-side `kubectl apply` against a simple model, `expectedMerge`. In the model:
+ * - Values in the new manifest win.
+ * - Keys that were dropped from the manifest since the last apply are removed.
+ * - Keys that other clients added to the live object stay.
  */
 type Values = Readonly<Record<string, string>>;
 

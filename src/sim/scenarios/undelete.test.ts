@@ -1,4 +1,7 @@
-/** Tests the trash and `wherry undelete` on simulated servers. */
+/**
+ * Tests `wherry undelete` on simulated servers. It brings deleted namespaces and volumes back from the trash, where
+ * Wherry keeps them for a limited time.
+ */
 import { expect, setDefaultTimeout, test } from "bun:test";
 import { nodeCaller } from "../../additions/rpc/caller.ts";
 import { listDeletions, purgeDeletion } from "../../additions/volumes/trash/deletions.ts";
@@ -57,7 +60,7 @@ const statefulSet = (replicas: number, storageClassName = "local-path"): Statefu
   },
 });
 
-/** Starts `count` servers, and returns helpers that install, delete and undelete the test namespace. */
+/** Starts `serverCount` servers, and returns helpers that install, delete and undelete the test namespace. */
 async function boot(sim: Simulation, count = 1, flags: readonly string[] = []) {
   const { clock } = sim;
   const complete = <T>(work: Promise<T>) => clock.complete(work, 300_000);
@@ -198,6 +201,7 @@ test("an undelete needs --id to choose among deletions, and fails for a purged v
     const [second, first] = await deletions();
     if (first === undefined || second === undefined) throw new Error("two deletions were expected");
     expect(await undelete(shop)).toContain(`--id ${first.id}`);
+    // Purge only the volume data, and leave the namespace's saved objects.
     await complete(purgeDeletion(context, { ...second, kept: undefined }));
     expect(await undelete({ ...shop, id: second.id })).toContain("it expired, was purged");
     expect(await complete(client.get(namespaceKind, shop).catch(isNotFound))).toBe(true);

@@ -1,7 +1,8 @@
 /**
  * Tests replication, drain and promotion of a replicated volume on three simulated servers.
- * - Holder: the node with the volume's primary copy.
- * - Standby: the node with its replica.
+ * - Holder: the node with the volume's primary data. The epoch increases whenever the holder changes.
+ * - Standby: the node with the volume's copy. The state is Protected if that copy is current, and Behind if it lags.
+ * - Kept copy: a snapshot that preserves a former holder's data after a failover.
  * - Ledger: a test workload that appends to the volume, and checks for lost data and concurrent writers.
  * - Guard: a helper process that freezes the pods of an isolated holder.
  * - Armed: automatic failover is enabled for the volume. This needs the guard.
@@ -90,7 +91,8 @@ function run(
   return simulate(seed, async (sim) => {
     const nodes = await fleet(sim, { flags });
     const [first, second, last] = nodes as [SimulatedNode, SimulatedNode, SimulatedNode];
-    // Cordon nodes so that the volume and its copy are on the first two, and the last node can observe throughout.
+    // Cordon nodes so that the first node becomes the holder and the second the standby. The test observes the cluster
+    // through the last node.
     const cordon = (node: SimulatedNode, unschedulable: boolean) =>
       first.client.patch(nodeKind, { name: node.name }, "application/merge-patch+json", { spec: { unschedulable } });
     const ledger = new Ledger(sim, nodes, last);
@@ -201,7 +203,7 @@ for (const [fault, inject] of Object.entries({ "loses power": powerOff, "is cut 
       inject(holder);
       expect(await writesOn(standby)).toBeWithin(30_000, 45_000);
       await wait(2000);
-      // More is lost if the holder is cut off, because it keeps writing until its lease expires.
+      // An isolated holder loses more writes, because it keeps writing until its lease expires.
       expect(ledger.losses[0]?.lostMs).toBeLessThanOrEqual(inject === cutOff ? 26_000 : 11_000);
       holder.sharedNetwork.network.heal();
       if (!holder.isRunning) await holder.start();

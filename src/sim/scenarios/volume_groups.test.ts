@@ -1,9 +1,10 @@
 /**
  * Tests that a pod's two replicated volumes, "data" and "wal", are copied and promoted together.
- *
- * - The holder is the node that serves a volume, and the standby is the node with its replica.
+ * - The holder is the node that serves a volume, and the standby is the node with its copy.
+ * - A volume is Protected if its copy is current, and Behind if the copy lags. `maxLoss` is the allowed lag.
  * - A pool is the btrfs file system in which a node stores its volumes.
  * - A volume is "armed" when automatic failover is enabled.
+ * - A hold locks a volume for an operation such as a rollback.
  */
 import { expect, setDefaultTimeout, spyOn, test } from "bun:test";
 import { takeHold } from "../../additions/volumes/hold/hold.ts";
@@ -37,7 +38,7 @@ test("a failover during a copy uses the last complete copy and cancels a pending
   run(
     automaticFailover,
     async ({ holder, standby, third, names, counters, until, runsOn, wait, volumes, sim, wherry, kept }) => {
-      // Delay the second snapshot, so that the pod would write between the two unless it is frozen.
+      // Delay the second volume's snapshot. If the pod were not frozen, it would write between the two snapshots.
       const snapshot = holder.pool.snapshot.bind(holder.pool);
       spyOn(holder.pool, "snapshot").mockImplementation(async (volume, name) => {
         if (volume === names[1]) await wait(700);
@@ -57,8 +58,8 @@ test("a failover during a copy uses the last complete copy and cancels a pending
       expect(counters(standby)[0]).toBeGreaterThan(0);
       expect((await volumes()).map(holdOf)).toEqual([undefined, undefined]);
       expect((await wherry("get", "events")).stdout).toContain("RollbackCancelled");
-      // The standby keeps its part of the incomplete copy as a "kept" snapshot, because no other reachable node has
-      // that data.
+      // Only the first volume's latest snapshot reached the standby. The failover does not use it, but retains it
+      // because no other reachable node has that data.
       await until("kept", async () => (await kept(standby)).length === 1);
     },
   ));
@@ -78,7 +79,10 @@ test("a move takes both volumes along, and a drain avoids a standby with a taint
     for (const node of [holder, standby, third]) expect(await kept(node)).toEqual([]);
   }));
 
-/** Adds two apps to the holder. Each has one volume, and only one of them fits on the standby. */
+/**
+ * Starts two apps on the holder, each with one volume. The standby has enough free CPU for only one of the apps.
+ * Returns a function that lists the nodes to which the apps have moved.
+ */
 async function addCompetingApps({ holder, standby, third, patchNode, until, records }: Scene) {
   const { client } = third;
   const namespace = "rivals";
@@ -104,7 +108,6 @@ async function addCompetingApps({ holder, standby, third, patchNode, until, reco
   for (const node of [standby, third]) await patchNode(node, { unschedulable: false });
   const filler = { nodeName: standby.name, containers: [container] };
   await client.create(podKind, { metadata: { namespace, name: "filler" }, spec: filler });
-  /** Returns a function that lists the nodes on which the apps run, apart from the holder. */
   return async () =>
     (await client.list(podKind)).items
       .filter(({ metadata, status }) => ["a", "b"].includes(metadata.labels?.app ?? "") && status.phase === "Running")

@@ -1,6 +1,7 @@
 /**
- * Tests that drains, rollbacks and reports reflect the data that is actually on disk, on three simulated servers. The
- * holder is the node with a replicated volume's primary copy, and the standby is the node with its replica.
+ * Tests that drains, rollbacks and status output reflect the data that is actually on disk, on three simulated servers.
+ * The holder is the node with a replicated volume's primary data, and the standby is the node with its copy. `maxLoss`
+ * is the allowed replication lag, and `armed` means that automatic failover is enabled.
  */
 import { expect, setDefaultTimeout, spyOn, test } from "bun:test";
 import { changeRecord } from "../../additions/volumes/replication/change_record.ts";
@@ -110,7 +111,7 @@ test("a drain evicts a pod without moving its volume if every other server has a
     const drainResult = await wherry("drain", holder.name, "--ignore-daemonsets");
     expect(drainResult).toMatchObject({ code: 0, stderr: expect.stringMatching(/queue\/q-q-\d stays on/) });
     await runsOn(standby);
-    // A second drain fails, because one of the other replicas is now down.
+    // A second drain fails, because the pod that the first drain evicted is still down.
     expect(await wherry("drain", standby.name, "--ignore-daemonsets")).toMatchObject({ code: 1 });
   }));
 

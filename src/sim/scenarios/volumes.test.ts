@@ -186,7 +186,7 @@ describe("a claim", () => {
       await settle();
       await complete(client.delete(persistentVolumeKind, { name: "pv" }));
       await settle();
-      // A finalizer protects a bound volume, so remove it.
+      // Remove the finalizer, which blocks the deletion of a bound volume.
       const mergePatchType = "application/merge-patch+json";
       await complete(
         client.patch(persistentVolumeKind, { name: "pv" }, mergePatchType, { metadata: { finalizers: null } }),

@@ -39,12 +39,15 @@ export class ViolationList<Name extends string> {
     return this.#found.some(({ name }) => !this.#nonFatalInvariants.includes(name));
   }
 
-  /** Records a violation, unless one of the same invariant is already recorded. */
+  /** Records a violation. Only the first violation of each invariant is kept. */
   report(name: Name, message: string): void {
     if (!this.#found.some((each) => each.name === name)) this.#found.push({ name, message, step: this.step });
   }
 
-  /** Removes the current step's violations of these invariants. Call it if the command warned the user about them. */
+  /**
+   * Discards violations of these invariants that were recorded in the current step. Call it if the command under test
+   * warned the user about the problem.
+   */
   withdraw(names: readonly Name[]): void {
     this.#found = this.#found.filter(({ name, step }) => step !== this.step || !names.includes(name));
   }

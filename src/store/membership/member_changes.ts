@@ -21,8 +21,8 @@ export interface MemberChangesOptions {
   readonly clock: Clock;
   readonly random: Random;
   /**
-   * Whether a register is configured. A register is external storage that acts as a witness (a voter without data), so
-   * that no witness process is needed.
+   * Whether a witness register is configured. A witness is a voter without data. A register is external storage that
+   * plays this role, so that no witness process is needed.
    */
   readonly hasRegister: boolean;
   readonly guardRename?: RenameGuard | undefined;
@@ -43,6 +43,7 @@ export class MemberChanges {
 
   async add(member: NewMember): Promise<Member> {
     if (member.publicKey === "") throw new StoreError("InvalidArgument", "A member needs a public key");
+    // `registerKey` is the placeholder public key of a witness that is backed by a register.
     if (member.publicKey === registerKey && !this.#options.hasRegister)
       throw new StoreError(
         "InvalidArgument",
@@ -72,7 +73,8 @@ export class MemberChanges {
 
   /**
    * Replaces a witness in two steps: remove, then add. A single step would be unsafe, because the old witness may still
-   * be running, and an old and a new majority might not overlap. If the second step fails, the caller retries.
+   * be running. A majority with the old witness and a majority with the new witness might then have no member in
+   * common. If the second step fails, the caller retries.
    */
   async #replaceWitness(old: Member, member: NewMember): Promise<Member> {
     if (member.role !== "witness")
@@ -192,6 +194,7 @@ export class MemberChanges {
     // The name is kept. Renaming takes a separate update.
     const details = { name: old.name, peerAddresses: member.peerAddresses, clientUrls: urlsOf(old, member.clientUrls) };
     const { id: memberId } = await this.#replace(old, { ...details, publicKey, role });
+    // The "place" response tells the member its new ID and its peers.
     return { type: "place", clusterId: this.#replica.clusterId, memberId, members: members.list() };
   }
 
@@ -235,12 +238,12 @@ export class MemberChanges {
       // Removing a learner is always safe. An unknown member is reported when the entry is applied.
       if (role === undefined || role === "learner") return;
       const remainingVoters = state.members.list().filter(({ id, role }) => id !== command.id && role !== "learner");
-      // Removing the last voter is rejected when the entry is applied.
+      // Skip the check for the last voter. Its removal is rejected later, when the log entry is applied.
       if (remainingVoters.length === 0) return;
       const responsiveVoters = remainingVoters.filter(({ id }) => raft.isResponsive(id));
       if (responsiveVoters.length < Math.floor(remainingVoters.length / 2) + 1)
         throw new StoreError(
-          // A rejoining member retries on Unavailable.
+          // For a replacement, use Unavailable, so that the rejoining member retries.
           command.type === "memberReplace" ? "Unavailable" : "InvalidArgument",
           `Cannot remove member ${state.members.nameOf(command.id)}: only ${responsiveVoters.length} of the ${remainingVoters.length} remaining members can be reached, which is not a quorum. Start the others first`,
         );

@@ -33,7 +33,7 @@ const clusterOf = (count: number, seed: number, segmentBytes = 8192) =>
 
 const roles = ({ store }: StoreMachine) => store.members().map(({ role }) => role);
 
-/** Starts a member and waits until it votes and has caught up. Returns false if its power is cut first. */
+/** Starts a member, and waits until it is a voter and has caught up. Returns false if its power is cut first. */
 async function startAndCatchUp(
   cluster: StoreCluster,
   machine: StoreMachine,
@@ -103,7 +103,10 @@ async function checkHealthy(cluster: StoreCluster, machine: StoreMachine): Promi
   await cluster.wait(put(machine, "after"));
 }
 
-/** Runs a scenario with a power cut at each disk operation in turn. Returns the number of operations. */
+/**
+ * Runs a scenario repeatedly, cutting the power at disk operation 1, then 2, and so on. Stops when `runScenario`
+ * returns true, which means that it finished before the cut. Returns the number of operations.
+ */
 async function cutPowerAtEveryOperation(runScenario: (cut: number) => Promise<boolean>): Promise<number> {
   for (let cut = 1; cut < 1000; cut++) {
     try {

@@ -125,8 +125,8 @@ describe("a multi-member store", () => {
       const leader = cluster.leader();
       const [follower, offline] = cluster.followers();
       if (follower === undefined || offline === undefined) throw new Error("expected followers");
-      // Write until the member list is in a snapshot, so that the restart causes no write that would sync the entries
-      // by chance.
+      // Write until a snapshot includes the member list. Otherwise the restart would itself write to disk, and could
+      // sync the entries as a side effect.
       for (let at = 0; at < 100; at++) await cluster.wait(put(leader.store, `k${at}`, "1"));
       await cluster.clock.advance(500);
       offline.kill();
@@ -348,7 +348,8 @@ describe("a multi-member store", () => {
     for (const fault of ["pause", "suspend"] as const) {
       leader[fault]();
       await clock.advance(800);
-      // The leader has not ticked since it was paused, so a lease measured in ticks would wrongly still be valid.
+      // The read must not be served locally. No Raft ticks happen during the pause, so this would fail if the lease
+      // were measured in ticks instead of clock time.
       const [value, afterMs] = await timedRead();
       expect([value, afterMs]).toEqual(["none", 500]);
       leader.resume();
@@ -423,7 +424,8 @@ describe("a multi-member store", () => {
     for (let at = 0; at < 30; at++) await cluster.wait(put(leader.store, `k${at}`, "x".repeat(20_000)));
     await cluster.clock.advance(1000);
 
-    // Delay the first of the two snapshots that the member writes after its state shrinks.
+    // The member writes two snapshots after the keys are deleted below. Block the first snapshot until `snapshotGate`
+    // resolves.
     const { disk } = offline;
     const { open } = disk;
     const snapshotGate = Promise.withResolvers<void>();
@@ -509,7 +511,7 @@ describe("a multi-member store", () => {
       await cluster.wait(rolledBack.start());
       await cluster.until(() => rolledBack.failure !== undefined);
       expect(rolledBack.failure?.message).toMatch("disk has lost writes that it had acknowledged");
-      // The old ID must not help to elect a member that lacks the last write.
+      // `other` lacks the last write, so the rolled-back member must not use its old ID to vote for `other`.
       leader.kill();
       other.resume();
       void rolledBack.start();

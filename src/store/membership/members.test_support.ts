@@ -6,7 +6,10 @@ import { silentLog } from "../log.test_support.ts";
 import type { Store } from "../store.ts";
 import type { WitnessRegisters } from "../witness/register.ts";
 
-/** Creates a cluster of `count` voting members. */
+/**
+ * Creates a cluster of `count` voting members. `witness` is optional external storage that can act as a tie-breaking
+ * voter.
+ */
 export function createCluster(
   count: number,
   seed = 1,

@@ -9,7 +9,10 @@ export type MemberChange =
   | { readonly type: "memberAdd"; readonly member: Member }
   | { readonly type: "memberPromote"; readonly id: bigint }
   | { readonly type: "memberRemove"; readonly id: bigint }
-  /** Removes a member that lost its data, and re-adds it under a new ID in the same step, as a learner or witness. */
+  /**
+   * Removes a member that lost its data, and re-adds it under a new ID in the same step. It returns as a learner,
+   * unless it was a witness (a voter without data).
+   */
   | { readonly type: "memberReplace"; readonly id: bigint; readonly member: Member }
   | { readonly type: "memberUpdate"; readonly member: Omit<Member, "role"> };
 
@@ -144,7 +147,7 @@ export class Members {
   }
 }
 
-/** A placeholder for a member in data that was written before members had names and keys. */
+/** Returns a placeholder for a member of which only the ID is known. Older data formats did not store names or keys. */
 export function unknownMember(id: bigint): Member {
   return { id, name: "", peerAddresses: [], clientUrls: [], publicKey: "", role: "voter" };
 }

@@ -35,7 +35,8 @@ export function readIdText(text: string): bigint {
 }
 
 export function memberText({ id, peerAddresses, clientUrls, ...rest }: Member): MemberText {
-  // An earlier release stored client URLs for witnesses. Drop them, because a witness serves no clients.
+  // An earlier release stored client URLs for witnesses (voters without data). Drop them, because a witness serves no
+  // clients.
   const urls = rest.role === "witness" ? [] : [...clientUrls];
   return { id: idText(id), ...rest, peerAddresses: [...peerAddresses], clientUrls: urls };
 }
@@ -78,6 +79,7 @@ export class RejoinRequiredError extends StoreError {
   }
 }
 
+/** The marker file. Its name means that this member has lost its place (its member ID) in the cluster. */
 const rejoinMarkerPath = (directory: string) => `${directory}/place-lost`;
 
 /** Records that this member's ID is no longer valid, so that it rejoins at the next start. */

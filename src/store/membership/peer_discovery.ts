@@ -117,8 +117,8 @@ export class PeerDiscovery {
   }
 
   /**
-   * Retries `open` until it succeeds. Used when a log entry adds peers after startup, because a failure to listen can
-   * no longer abort the startup at that point.
+   * Retries `open` until it succeeds. Used when a log entry adds peers after startup. At that point, there is no caller
+   * to report a failure to.
    */
   async openWithRetries(): Promise<void> {
     const { cluster, clock, log, isStopped } = this.#options;
@@ -133,8 +133,8 @@ export class PeerDiscovery {
   }
 
   /**
-   * Returns the applied members, plus any others from hints, peers' lists and recent removals. If an ID or key appears
-   * twice, the applied member takes precedence.
+   * Returns every member to stay connected to. These are the applied members, plus others from the initial list, peers'
+   * lists and recent removals. If an ID or key appears twice, the applied member takes precedence.
    */
   #knownMembers(): readonly Member[] {
     const { members, index } = this.#options.state();
@@ -150,7 +150,10 @@ export class PeerDiscovery {
     return [...members, ...others.filter(({ id, publicKey }) => !ids.has(id) && !keys.has(publicKey))];
   }
 
-  /** Called once the state includes everything acknowledged before startup. The initial hints are then dropped. */
+  /**
+   * Called once this member has applied every write that was acknowledged before it started. Drops the initial member
+   * list.
+   */
   markCaughtUp(): void {
     this.#isCaughtUp = true;
     this.#hints = [];
@@ -170,11 +173,13 @@ export class PeerDiscovery {
   }
 
   /**
-   * Sends the member list to a peer. A peer that was offline would reject a leader that joined in the meantime, so
-   * every member sends its list, even right after startup. The peer uses the index to pick the newest list.
+   * Sends the member list to a peer. Without this, a peer that was offline would not recognize a leader that joined in
+   * the meantime. Every member sends its list, even right after startup, and the peer keeps the list with the highest
+   * log index.
    *
-   * Witnesses are skipped. A witness may have lost the index of its newest list. It could then accept an old list that
-   * does not include it, and conclude that it was removed. See `notifyWitness`.
+   * Witnesses are skipped here, and get only up-to-date lists from `notifyWitness`. A witness may have forgotten the
+   * highest index that it has seen. It could then accept a list from before it joined, and conclude that it was
+   * removed.
    */
   sendMemberList(id: bigint): void {
     const role = this.#knownMembers().find((member) => member.id === id)?.role;
@@ -223,13 +228,19 @@ export class PeerDiscovery {
     });
   }
 
-  /** Saves the member list in the background, as a hint for a start with corrupt files. */
+  /**
+   * Saves the member list in the background. If the store's files are corrupt at a later start, the list tells this
+   * member which peers to contact.
+   */
   #saveInBackground(): void {
     const { members } = this.#options.state();
     if (this.#isCaughtUp) void this.#write(members);
   }
 
-  /** Saves all known members, including hints, before this member stops in order to rejoin. */
+  /**
+   * Saves all known members, including those not yet in the applied list. Called just before this member stops to
+   * rejoin the cluster.
+   */
   saveKnown(): Promise<void> {
     return this.#write(this.#knownMembers());
   }

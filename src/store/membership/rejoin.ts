@@ -36,6 +36,7 @@ export async function requestMemberSlot(
   });
   try {
     peers.setMembers(knownMembers.members);
+    // The ID is a placeholder, because the leader assigns the real one.
     const member = { ...cluster.self, id: 0n, publicKey: cluster.publicKey, role };
     let hasWarned = false;
     while (true) {
@@ -43,6 +44,7 @@ export async function requestMemberSlot(
         if (!connected) continue;
         try {
           const response = await peers.call(id, { type: "rejoin", member }, callTimeoutMs);
+          // The "place" response contains the new member ID and the current member list.
           if (response.type === "place") return response;
           if (response.type === "error") throw response.error;
         } catch (error) {

@@ -1,6 +1,6 @@
 import { StoreError } from "../store.ts";
 
-/** The member ID in a CORRUPT alarm if the hashes differ but the faulty member is unknown. */
+/** The placeholder ID in a CORRUPT alarm when the members' data differs but it is not known which member is wrong. */
 export const anyMember = 0n;
 
 /**
@@ -11,7 +11,7 @@ export const alarmKinds = ["NOSPACE", "CORRUPT"] as const;
 
 export interface Alarm {
   readonly alarm: (typeof alarmKinds)[number];
-  /** For NOSPACE, the member that raised it. For CORRUPT, the faulty member or `anyMember`. */
+  /** For NOSPACE, the member that raised it. For CORRUPT, the faulty member or `unknownFaultyMember`. */
   readonly member: bigint;
 }
 
@@ -19,7 +19,7 @@ export type AlarmChange = Alarm & { readonly type: "alarm"; readonly raised: boo
 
 /**
  * The active alarms. They are replicated, so all members reject the same writes regardless of their own memory use or
- * settings. The leader raises and clears alarms (`quotaChanges`), and clients can clear them.
+ * settings. The leader raises and clears alarms (`planQuotaAlarmChanges`), and clients can clear them.
  */
 export class Alarms {
   #active: Alarm[] = [];

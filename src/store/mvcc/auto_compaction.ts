@@ -11,8 +11,8 @@ export interface CompactionPolicy {
 export const defaultCompaction: CompactionPolicy = { maxAgeMs: 300_000, maxRevisions: 10_000 };
 
 /**
- * A small compaction (less than 1% of `maxRevisions`) runs only if the previous compaction was at least this many times
- * `maxAgeMs` ago.
+ * The minimum wait before a small compaction, as a multiple of `maxAgeMs`, counted from the previous compaction. A
+ * compaction is small if it removes less than 1% of `maxRevisions`.
  */
 const smallBacklogAgeFactor = 12;
 
@@ -28,7 +28,10 @@ export class AutoCompaction {
   /** When `dueRevision` last returned a revision. */
   #lastCompactionMs = Number.NEGATIVE_INFINITY;
 
-  /** The time and revision of the previous call. Nothing was written between that call and the current one. */
+  /**
+   * The time and revision of the previous `dueRevision` call. After an idle period, this becomes a sample, because the
+   * revision did not change during that period.
+   */
   #previousCall: { readonly atMs: number; readonly revision: number } | undefined;
 
   constructor(clock: Clock, policy: CompactionPolicy) {

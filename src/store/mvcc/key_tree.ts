@@ -7,13 +7,13 @@ const targetFill = 48;
 interface Leaf<V> {
   readonly names: string[];
   readonly values: V[];
-  /** How many of the values are live. */
+  /** The number of values for which the tree's `isLive` predicate returns true. */
   liveCount: number;
   readonly children: undefined;
 }
 
 interface Branch<V> {
-  /** `names[i]` is the lower bound of `children[i]`. `names[0]` is unused. */
+  /** `keys[i]` is the lower bound of `children[i]`. `keys[0]` is unused. */
   readonly names: string[];
   readonly children: Node<V>[];
   /** The number of live values in this subtree. */
@@ -22,7 +22,7 @@ interface Branch<V> {
 
 type Node<V> = Leaf<V> | Branch<V>;
 
-/** The index of the first name that is not less than `name`. */
+/** The index of the first entry that is not less than `key`. */
 function lowerBound(names: readonly string[], name: string): number {
   let low = 0;
   let high = names.length;
@@ -34,7 +34,7 @@ function lowerBound(names: readonly string[], name: string): number {
   return low;
 }
 
-/** The index of the child that may contain `name`. */
+/** The index of the child that may contain `key`. */
 function childIndexOf(names: readonly string[], name: string): number {
   let low = 1;
   let high = names.length;
@@ -52,9 +52,9 @@ function assertDefined<T>(value: T | undefined): T {
 }
 
 /**
- * A B+ tree from names to values. It can count the live values (those for which `isLive` returns true) in a range in
- * logarithmic time. A change takes two calls, so that the tree is descended only once: `locate` finds the position, and
- * `setLocated` or `remove` uses it.
+ * A B+ tree with string keys. It can count the live values (those for which `isLive` returns true) in a range in
+ * logarithmic time. To change a key, call `locate` and then `setLocated` or `removeLocated`. The second call reuses the
+ * position, so the tree is descended only once.
  */
 export class KeyTree<V> {
   readonly #isLive: (value: V) => boolean;
@@ -72,7 +72,7 @@ export class KeyTree<V> {
     this.#isLive = isLive;
   }
 
-  /** Bulk-loads an empty tree. The names must be sorted. */
+  /** Bulk-loads an empty tree. The keys must be sorted. */
   bulkLoad(names: readonly string[], values: readonly V[]): void {
     let nodes: Node<V>[] = [];
     let lowerBounds: string[] = [];
@@ -107,7 +107,7 @@ export class KeyTree<V> {
     return liveCount;
   }
 
-  /** The number of names, including those whose value is not live. */
+  /** The number of keys, including those whose value is not live. */
   get size(): number {
     return this.#size;
   }
@@ -123,7 +123,7 @@ export class KeyTree<V> {
     return node.names[at] === name ? node.values[at] : undefined;
   }
 
-  /** Like `get`, but also remembers the position for the next `setLocated` or `remove`. */
+  /** Like `get`, but also remembers the position for the next `setLocated` or `removeLocated`. */
   locate(name: string): V | undefined {
     let node = this.#root;
     let depth = 0;
@@ -141,7 +141,7 @@ export class KeyTree<V> {
     return this.#found ? node.values[this.#leafIndex] : undefined;
   }
 
-  /** Sets the value of `name`, which must be the name last passed to `locate`. */
+  /** Sets the value of `key`, which must be the key last passed to `locate`. */
   setLocated(name: string, value: V): void {
     const leaf = assertDefined(this.#leaf);
     const oldValue = this.#found ? leaf.values[this.#leafIndex] : undefined;
@@ -158,7 +158,7 @@ export class KeyTree<V> {
     this.#leaf = undefined;
   }
 
-  /** Removes the name last passed to `locate`, if it exists. */
+  /** Removes the key last passed to `locate`, if it exists. */
   remove(): void {
     const leaf = assertDefined(this.#leaf);
     if (!this.#found) return;
@@ -176,8 +176,8 @@ export class KeyTree<V> {
   }
 
   /**
-   * Splits a full leaf. `append` is true if names are being inserted in ascending order, in which case the left node is
-   * kept almost full.
+   * Splits a full leaf. `isAppending` is true if keys are being inserted in ascending order, in which case the left
+   * node is kept almost full.
    */
   #splitLeaf(leaf: Leaf<V>, append: boolean): void {
     const middle = append ? maxNodeKeys - 2 : maxNodeKeys >> 1;
@@ -241,7 +241,7 @@ export class KeyTree<V> {
     branch.children.splice(slot, 1);
   }
 
-  /** Visits the names in [low, high) in order until `visit` returns false. The tree must not change during the scan. */
+  /** Visits the keys in [low, high) in order until `visit` returns false. The tree must not change during the scan. */
   scan(low: string, high: string, visit: (value: V, name: string) => boolean | undefined): void {
     if (low < high) scanNode(this.#root, low, high, visit);
   }

@@ -5,6 +5,8 @@ import { Leases } from "./lease.ts";
 function setup() {
   const clock = new VirtualClock();
   const revoked: { id: bigint; atMs: number }[] = [];
+  // A checkpoint saves a lease's remaining time in the Raft log. Saving 0 clears the checkpoint, which restores the
+  // full TTL.
   const checkpoints: { id: bigint; remainingSeconds: number }[][] = [];
   let failProposals = false;
   const leases: Leases = new Leases(clock, {

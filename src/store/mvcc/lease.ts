@@ -8,8 +8,8 @@ interface Lease {
   readonly ttlSeconds: number;
   readonly keys: Set<string>;
   /**
-   * The remaining time at the last checkpoint (a log entry that saves it), or 0 for the full TTL. This is replicated
-   * state.
+   * The remaining time that the last checkpoint saved, or 0 if there is no checkpoint. A checkpoint is a log entry that
+   * stops a new leader from restarting the lease with its full TTL. This field is replicated.
    */
   remainingSeconds: number;
   /** When the lease expires, on this member's monotonic clock. Valid only while this member is the leader. */
@@ -38,8 +38,8 @@ export interface LeaseProposals {
 }
 
 /**
- * A lease is checkpointed only if it has at least this much time left. The checkpoint is written once half of that time
- * has passed. The threshold is high so that an idle store rarely writes.
+ * A checkpoint is scheduled only if the lease has at least this much time left. It is written halfway to the lease's
+ * expiry. The threshold is high so that an idle store rarely writes.
  */
 const minCheckpointSeconds = 600;
 const retryMs = 1000;
@@ -76,7 +76,7 @@ export class Leases implements LeaseLookup {
     return this.#leases.has(id);
   }
 
-  /** Moves the key `name` from one lease to another. */
+  /** Moves a key from one lease to another. 0n means no lease. */
   moveKey(name: string, from: bigint, to: bigint): void {
     this.#leases.get(from)?.keys.delete(name);
     this.#leases.get(to)?.keys.add(name);

@@ -41,7 +41,10 @@ export class Version implements KeyValue {
     this.previous = previous;
   }
 
-  /** The key as bytes. Computed on each call, because storing it would take a sixth of a small object's memory. */
+  /**
+   * The key as bytes. Computed on each call, because storing it would account for about a sixth of the memory of a
+   * small entry.
+   */
   get key(): Uint8Array {
     return keyBytes(this.name);
   }
@@ -88,8 +91,8 @@ export interface FrozenView {
   readonly revision: number;
   readonly compactRevision: number;
   /**
-   * Each key's newest version, in key order. Some may be newer than `revision`, so use `chainOf` to select the visible
-   * versions. The iteration may span many event-loop ticks.
+   * Each key's newest version, in key order. Some may be newer than `revision`, so use `retainedVersionsOf` to select
+   * the visible versions. The iteration may span many event-loop ticks.
    */
   heads(): Iterable<Version>;
   /** Releases the view. Compaction frees no memory until this is called. */
@@ -291,7 +294,8 @@ export class Mvcc {
     if (revision > this.revision)
       throw new StoreError("FutureRevision", `Cannot compact to ${revision}: the store is at ${this.revision}`);
     this.compactRevision = revision;
-    // The changes of the previous compaction revision were retained, and can now be freed.
+    // Rewind to the start of the history. The previous compaction kept the changes of its own revision, and these can
+    // now be freed.
     this.#nextToFree = this.#historyStart;
     this.#isFreeingPending = true;
     this.freeCompacted(versionsFreedPerCall);
@@ -401,9 +405,9 @@ export class Mvcc {
 }
 
 /**
- * Returns the versions of a key that survive a compaction to `compactRevision`, oldest first, up to `revision`. These
- * are the version that was current at the compaction revision and all later versions. A tombstone is included only if a
- * watch can still start at its revision.
+ * Returns a key's versions up to `revision`, oldest first, without those that a compaction to `compactRevision`
+ * discards. The result starts with the version that was current at `compactRevision`. If that version is a tombstone
+ * from an earlier revision, it is omitted, because no watch can see it any more.
  */
 export function chainOf(head: Version, revision: number, compactRevision: number): Version[] {
   let version: Version | undefined = head;

@@ -4,13 +4,14 @@ import type { StateHash } from "../cluster.ts";
 import type { StatePoint } from "../replication/corruption_check.ts";
 import { chainOf, type FrozenView } from "./mvcc.ts";
 
-/** The fixed cost of hashing a version, expressed in bytes of data. */
+/** The overhead of hashing one version, as an equivalent number of bytes. It counts towards `bytesPerSlice`. */
 const versionCost = 500;
 
 /**
- * Hashes every version up to `revision` that survives a compaction to `compactRevision`, sorted by key and then oldest
- * first. The result does not depend on how many compacted versions a member has freed so far, or on whether the member
- * started from a snapshot. Yields after hashing about `bytesPerSlice` bytes.
+ * Hashes the versions of all keys up to `revision`, except those that a compaction to `compactRevision` discards.
+ * Versions are hashed in key order, then oldest first. The result does not depend on how many compacted versions a
+ * member has freed so far, or on whether the member started from a snapshot. Yields after hashing about `bytesPerSlice`
+ * bytes.
  */
 export function* hashFrozenView(
   frozen: FrozenView,

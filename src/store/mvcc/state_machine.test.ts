@@ -26,7 +26,10 @@ class TestStateMachine {
   readonly clock = new VirtualClock();
   readonly state = new StateMachine(this.clock, { revoke: async () => {}, checkpoint: async () => {} });
 
-  /** Returns "done", "txn" or the error code. */
+  /**
+   * Applies a command. Returns "txn" for a successful transaction, "done" for any other successful command, or else the
+   * error code.
+   */
   apply(command: Command): string {
     const data = encodeProposal({ session: 1n, number: 1, command });
     const applied = this.state.apply({ index: this.state.appliedIndex + 1, term: 1, type: "normal", data });

@@ -30,6 +30,7 @@ export interface SnapshotIdentity {
 /** A view of the state at one log index. Compaction frees no memory until `release` is called. */
 export interface FrozenState {
   readonly state: SnapshotState;
+  /** Returns the newest version of each key, in key order. */
   heads(): Iterable<Version>;
   release(): void;
 }
@@ -63,7 +64,7 @@ export class StateMachine {
     this.watchHub = new WatchHub(() => this.mvcc, clock);
   }
 
-  /** Replaces the state with a snapshot's. Call `watchHub.resume` afterwards to notify watchers. */
+  /** Replaces the state with a snapshot's. Call `watchHub.resyncAfterRestore` afterwards to notify watchers. */
   restore(state: SnapshotState, versions: readonly Version[]): void {
     this.mvcc = Mvcc.restore(state.revision, state.compactRevision, versions);
     this.leases.restore(state.leases);
@@ -138,7 +139,10 @@ export class StateMachine {
     });
   }
 
-  /** Applies the next entry. Returns undefined for a new leader's empty entry. */
+  /**
+   * Applies the next entry. In the result, `session` and `number` identify the proposal, so that its proposer can be
+   * answered. Returns undefined for the empty entry that a new leader appends.
+   */
   apply(entry: Entry): { readonly session: bigint; readonly number: number; readonly outcome: Outcome } | undefined {
     if (entry.index !== this.appliedIndex + 1)
       throw new Error(`Cannot apply entry ${entry.index} after entry ${this.appliedIndex}`);

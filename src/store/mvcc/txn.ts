@@ -12,7 +12,7 @@ import { type Mvcc, type Span, spanContains, spanOf, type Version } from "./mvcc
 /** The lease operations that a transaction needs. */
 export interface LeaseLookup {
   has(id: bigint): boolean;
-  /** Moves the key `name` from one lease to another. 0n means no lease. */
+  /** Moves a key from one lease to another. 0n means no lease. */
   moveKey(name: string, from: bigint, to: bigint): void;
 }
 
@@ -78,9 +78,9 @@ interface ChangedKeys {
  * Throws DuplicateKey if any path through a branch puts a key twice, or deletes a key and then puts it. The two
  * branches of a nested transaction may change the same keys, because only one of them runs.
  *
- * The order of the checks is the same as in etcd: a branch's deletions, then its nested transactions, then its puts.
- * This order allows a nested transaction to delete a key that an earlier one puts. Unlike in etcd, open-ended deletions
- * are checked too.
+ * As in etcd, the branch's deletions are collected first, then its nested transactions are checked, and then its puts.
+ * As a result, one nested transaction may put a key and a later nested transaction may delete it. Unlike in etcd,
+ * deletions without an upper bound are checked too.
  */
 function checkNoDuplicateKeys(operations: readonly Operation[]): ChangedKeys {
   const deletes = operations.flatMap((operation) => (operation.type === "deleteRange" ? [spanOf(operation)] : []));

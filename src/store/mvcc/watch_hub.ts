@@ -3,7 +3,10 @@ import { StoreError, type Watch, type WatchEvent, type WatchListener, type Watch
 import { type Mvcc, spanOf, type Version } from "./mvcc.ts";
 import { type Watcher, type WatcherGroup, WatcherIndex } from "./watcher_index.ts";
 
-/** The number of versions and listener calls processed before yielding to the event loop. */
+/**
+ * The work limit for one catch-up pass, after which the hub yields to the event loop. Each key version and each
+ * listener call counts as one unit.
+ */
 const maxWorkPerTick = 20_000;
 
 /**

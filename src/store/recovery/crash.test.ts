@@ -25,8 +25,9 @@ const open = (disk: SimulatedDisk, random: Random) =>
   });
 
 /**
- * The attempted and acknowledged writes. The writes cycle through a fixed number of slots. Each write puts the same
- * value under its slot's two keys.
+ * The attempted and acknowledged writes. Writes are numbered, and cycle through a fixed number of slots. A slot is a
+ * pair of keys, such as "a3" and "b3". Each write sets both keys to the same value, so that a partial transaction can
+ * be detected.
  */
 interface History {
   next: number;
@@ -136,8 +137,9 @@ async function restartAndCheck(
 }
 
 /**
- * Chooses which of `count` unsynced changes survive a power cut. Returns every combination if there are at most
- * `limit`. Otherwise returns a sample: none, all, one, all but one, prefixes, and some random sets.
+ * Returns test cases for a power cut. Each case is a predicate that says which of the `count` unsynced changes survive.
+ * If there are at most `limit` combinations, all are returned. Otherwise the result is a sample: no change, all
+ * changes, a single change, all but one, the first few, and some random sets.
  */
 function survivalCases(count: number, limit: number, random: SeededRandom): ((change: number) => boolean)[] {
   if (count < 20 && 2 ** count <= limit)
@@ -189,7 +191,7 @@ describe("A power cut", () => {
     await store.close();
     disk.beforeOperation = undefined;
     expect(cutPointCount).toBeGreaterThan(70);
-    // Usually so little is unsynced that every combination was tested.
+    // Most cut points must have had few enough unsynced changes to test every combination.
     expect(exhaustiveCount / cutPointCount).toBeGreaterThan(0.7);
     for (const { image, history: historyAtCut, what: description } of images) {
       try {
@@ -250,7 +252,7 @@ describe("A power cut", () => {
         const first = await open(disk, random);
         await write(first, history, 6);
         await first.close();
-        // Rename the spare segment to a temporary name and back, so that its name is not durable.
+        // Rename the spare (preallocated) log segment to a temporary name and back, so that its name is not durable.
         const spare = `${directory}/wal/${(await disk.list(`${directory}/wal`)).sort().at(-1)}`;
         for (const [from, to] of [
           [spare, `${spare}.tmp`],

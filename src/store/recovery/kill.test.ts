@@ -19,7 +19,7 @@ const open = (directory: string) =>
     snapshotBytes: 100_000,
   });
 
-/** Writes until it is killed, and prints the number of each acknowledged write. */
+/** Writes until it is killed, and prints the sequence number of each acknowledged write. */
 async function writeForever(directory: string): Promise<never> {
   const store = await open(directory);
   const { count } = await store.range({ key: Uint8Array.of(0), end: Uint8Array.of(0), countOnly: true });
@@ -35,6 +35,7 @@ async function writeForever(directory: string): Promise<never> {
   return Promise.race(Array.from({ length: 8 }, client));
 }
 
+/** The test runs this file again as a child process. With this variable set, the child writes until it is killed. */
 const childDirectory = process.env.WHERRY_KILL_TEST;
 if (childDirectory !== undefined) await writeForever(childDirectory);
 

@@ -1,4 +1,6 @@
-/** Creates a single-member cluster from existing state: a backup, or a member that has permanently lost quorum. */
+/**
+ * Creates a single-member cluster from a backup, or from a surviving member's data after quorum is permanently lost.
+ */
 
 import { noConf } from "../../raft/types.ts";
 import type { Member, MemberDetails } from "../cluster.ts";
@@ -53,7 +55,7 @@ export interface ForcedClusterResult {
 
 /**
  * Creates a single-member cluster from this member's data after quorum is permanently lost. The old store is kept next
- * to the new one. A power failure at any point leaves one of the two in place.
+ * to the new one. A power failure at any point leaves either the old or the new store in place.
  */
 export async function forceNewCluster(options: RecoveryOptions, self: FoundingMember): Promise<ForcedClusterResult> {
   const { state, memberId, clusterId } = await readIntactData(options);

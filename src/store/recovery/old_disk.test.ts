@@ -29,6 +29,7 @@ describe("rolling back a disk loses no acknowledged write", () => {
     const takeDiskImage = () => rolledBack.disk.copy(new SeededRandom(seed));
     await cluster.wait(put(rolledBack.store, "a", "0"));
     const imageBeforeElection = takeDiskImage();
+    // Make `rolledBack` the leader.
     await cluster.wait(rolledBack.store.moveLeader(rolledBack.store.status().memberId));
     await cluster.wait(put(rolledBack.store, "a", "1"));
     const imageInTerm = takeDiskImage();

@@ -25,10 +25,7 @@ const optionsOf = (disk: SimulatedDisk, seed = 3) => ({
 const open = (disk: SimulatedDisk, recover?: "snapshot") =>
   openEmbeddedStore({ ...optionsOf(disk), snapshotBytes: 6000, compaction: "off", recover });
 
-/**
- * Performs the write with this number. Each write adds one log entry and one revision, and its value contains its
- * number.
- */
+/** Performs the test's nth write, whose value starts with n. Each write adds one log entry and one revision. */
 const put = (store: Store, number: number) =>
   store.txn({
     compare: [],

@@ -52,7 +52,10 @@ export interface Recovery {
  */
 export const revisionsSkipped = 100_000_000;
 
-/** The highest index that an initial snapshot can have. Only an initial snapshot may exist without a log. */
+/**
+ * The highest index of an initial snapshot, which is written when a store is created. Any later snapshot must be
+ * accompanied by a log.
+ */
 const bootstrapIndex = 1;
 
 const walDirectory = (directory: string) => `${directory}/wal`;
@@ -60,7 +63,8 @@ export const recoveryDirectory = (directory: string) => `${directory}.recovering
 const parentOf = (directory: string) => directory.slice(0, Math.max(1, directory.lastIndexOf("/")));
 
 /**
- * Verifies a store's files without changing them. Returns one message per problem, with the file, offset and next step.
+ * Verifies a store's files without changing them. Returns one message per problem, with the file, the offset and advice
+ * for the user.
  */
 export async function findDamage(disk: Disk, directory: string): Promise<string[]> {
   const problems: string[] = [];
@@ -106,8 +110,8 @@ async function renameAsDamaged(disk: Disk, directory: string): Promise<string> {
  * the new store. After a power failure, call `completeRecovery`, then call this function again if the store is still
  * damaged.
  *
- * Throws InvalidArgument if the cluster has other voters, because the member should rejoin them instead. Throws Corrupt
- * if no snapshot is intact.
+ * Throws InvalidArgument if the cluster has other voters, because the member should then fetch the data from them
+ * instead. Throws Corrupt if no snapshot is intact.
  */
 export async function recoverFromSnapshot(options: RecoveryOptions): Promise<Recovery> {
   const { disk, log, directory } = options;
@@ -159,7 +163,10 @@ export async function readIntactData({ disk, clock, directory }: RecoveryOptions
   return { state, salvage, clusterId, memberId: salvage.memberId ?? snapshot.state.memberId };
 }
 
-/** Writes a complete store into an empty directory: a snapshot, and a log that starts after it. */
+/**
+ * Writes a complete store into an empty directory: a snapshot, and a log that starts after it. `heads` holds each key's
+ * newest version.
+ */
 export async function fillStore(
   options: RecoveryOptions,
   target: string,
@@ -187,8 +194,9 @@ export async function fillStore(
 }
 
 /**
- * Builds a store with `fill` and swaps it in. Returns the directory to which the old store was moved. A power failure
- * leaves the old or the new store, never an empty directory in which the member would bootstrap a new cluster.
+ * Builds a new store by calling `fill`, and swaps it in. Returns the old store's new path. A power failure leaves
+ * either the old or the new store. It never leaves an empty directory, because the member would then bootstrap a new
+ * cluster.
  */
 export async function replaceStore(
   disk: Disk,
@@ -214,8 +222,9 @@ export async function completeRecovery(disk: Disk, directory: string): Promise<v
 }
 
 /**
- * Whether this member has already joined or bootstrapped a cluster. Any snapshot or log file counts: a power failure
- * can leave only the previous snapshot, and a member that has only a log rejoins automatically.
+ * Whether this member has already joined or bootstrapped a cluster. A single snapshot or log file is enough. After a
+ * power failure, the previous snapshot may be the only snapshot. If only the log remains, the member rejoins
+ * automatically.
  */
 export async function containsStore(disk: Disk, directory: string): Promise<boolean> {
   // Finish an interrupted rebuild first. The rebuilt store already has a member ID, so the member must not request a

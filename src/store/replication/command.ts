@@ -5,7 +5,7 @@ import type { Compare, KeyRange, Operation, RangeRequest, TxnRequest } from "../
 
 /**
  * A state machine command in a log entry. The entry also has a `session` and a `number` (see `Proposal`), which let the
- * proposing member match the result to its client's request. They do not affect the result. Encoding: u8 format
+ * proposing member match the result to its client's request. Neither field affects the result. Encoding: u8 format
  * version, u8 kind, u64 session, varint number, then fields that depend on the kind.
  */
 export type Command =
@@ -13,12 +13,13 @@ export type Command =
   | { readonly type: "compact"; readonly revision: number }
   | { readonly type: "leaseGrant"; readonly id: bigint; readonly ttlSeconds: number }
   /**
-   * Revokes a lease. When a lease expires, the leader sets `term`, and the command takes effect only in that term. A
-   * revocation requested by a client has no `term`.
+   * Revokes a lease. `term` is set if the leader is revoking an expired lease, and the command then takes effect only
+   * in that term. A revocation requested by a client has no `term`.
    */
   | { readonly type: "leaseRevoke"; readonly id: bigint; readonly term?: number }
   /**
-   * Records leases' remaining time as measured by the leader of `term`, so that a restart does not reset their TTLs.
+   * Records how much time each lease has left, so that a restart does not reset the TTLs. The leader of `term` measured
+   * these times.
    */
   | {
       readonly type: "leaseCheckpoint";
@@ -29,17 +30,21 @@ export type Command =
   | AlarmChange;
 
 export interface Proposal {
+  /** A random ID of the proposing process. */
   readonly session: bigint;
+  /** The proposal's sequence number within that process. */
   readonly number: number;
   readonly command: Command;
 }
 
 /** The version of the entry encoding. Appending a new kind to `kinds` does not change it. */
 const commandFormatVersion = 1;
-/** The version of the set of entry kinds. It increases with each release that adds a kind. */
+/** Identifies which command kinds this release supports. Increase it in each release that adds a kind. */
 export const commandSetVersion = 1;
 export type CommandKind = Command["type"];
-/** The version that introduced each kind. A kind is proposed only when all members support it (versions.ts). */
+/**
+ * The `commandSetVersion` that introduced each kind. A kind is proposed only when all members support it (versions.ts).
+ */
 export const commandSince: Readonly<Record<CommandKind, number>> = {
   txn: 1,
   compact: 1,

@@ -60,7 +60,7 @@ describe("the corruption check", () => {
     );
   const hashSpy = spyOn(StateMachine.prototype, "hashAt");
   afterAll(() => hashSpy.mockRestore());
-  /** Returns a counter of the state hashes computed from now on. */
+  /** Starts counting state hash computations. The returned function gives the count so far. */
   function countHashes(): () => number {
     const before = hashSpy.mock.calls.length;
     return () => hashSpy.mock.calls.length - before;

@@ -4,16 +4,17 @@ import type { Member, StateHash } from "../cluster.ts";
 import { idText } from "../membership/members_file.ts";
 import { type Alarm, type AlarmChange, anyMember } from "../mvcc/alarms.ts";
 
-/** Selects what is hashed: every version up to `revision` that survives a compaction to `compactRevision`. */
+/**
+ * Selects the state to hash: the key history up to `revision`, as it would be after compacting to `compactRevision`.
+ */
 export interface StatePoint {
   readonly revision: number;
   readonly compactRevision: number;
 }
 
 /**
- * Returns the members whose hash differs from the majority's. `memberCount` is the number of members with data,
- * including those that did not respond. If the hashes differ and no hash has a majority, returns `anyMember`, which
- * means that the faulty member is unknown.
+ * Returns the members whose hash differs from the majority's. If the hashes differ but there is no majority, returns
+ * `[unknownFaultyMember]`. `memberCount` counts all members that store data, even if they did not respond.
  */
 export function inconsistentMembers(hashes: ReadonlyMap<bigint, number>, memberCount: number): bigint[] {
   const groups = new Map<number, bigint[]>();
@@ -71,8 +72,8 @@ export interface CorruptionCheckView {
 const maxTimeFraction = 1 / 100;
 
 /**
- * Periodically compares the members' state hashes on the leader, to detect memory or software faults. It runs only
- * after writes or while a CORRUPT alarm is active, so an idle store sends nothing.
+ * Runs on the leader and periodically compares all members' state hashes, to detect memory or software faults. A check
+ * runs only after writes or while a CORRUPT alarm is active, so an idle store sends nothing.
  */
 export class CorruptionCheck {
   readonly #options: CorruptionCheckOptions;
@@ -114,7 +115,7 @@ export class CorruptionCheck {
     const { memberId, point } = getView();
     const dataMemberIds = () => getView().members.flatMap(({ id, role }) => (role === "witness" ? [] : [id]));
     const hashes = new Map<bigint, number>();
-    // Query in parallel, so that each member hashes its state before it compacts further.
+    // Query all members in parallel, so that none of them has time to compact past `point` before hashing.
     await Promise.all(
       dataMemberIds().map(async (id) => {
         try {

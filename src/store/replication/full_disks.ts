@@ -5,7 +5,7 @@ import type { PeerFrame } from "./peer_message.ts";
  * A member's disk status. Its `state` is one of:
  * - "room": the disk has free space.
  * - "full": there is no space for the next WAL segment.
- * - "behind": there is no space for replicated entries either.
+ * - "behind": there is no space for replicated entries either, so the member is falling behind the leader.
  */
 type DiskStatus = Extract<PeerFrame, { readonly kind: "disk" }>;
 

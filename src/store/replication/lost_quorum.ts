@@ -9,8 +9,8 @@ export function roundedDuration(ms: number): string {
 }
 
 /**
- * The error text for a member whose connections are rejected by its peers. It must not suggest disaster recovery: the
- * other servers are still running, so recovery would create a second cluster.
+ * The error text shown when the peers reject this member's connections. The text must not suggest disaster recovery:
+ * the other servers are still running, so recovery would create a second cluster.
  */
 export const rejectedByPeersText =
   "This server has no leader because the other servers reject its connections: it has probably been removed from the cluster. " +

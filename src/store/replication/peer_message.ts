@@ -6,17 +6,18 @@ import { StoreError, storeErrorCodes } from "../store.ts";
 import { readMessage, readSnapshotMeta, writeMessage, writeSnapshotMeta } from "./raft_codec.ts";
 
 /**
- * A message between members. A "call" frame is a request to the leader, except for `hashState` and `opaque`, which go
- * to other members too. An "answer" frame is the response, and carries the call's number.
+ * A message between members. A "call" frame is a request, and the "answer" frame with the same number is its response.
+ * Calls go to the leader, except that `hashState` can go to any data member and `opaque` goes to a witness (a voter
+ * without data).
  *
  * Encoding: u8 format version, u8 kind, then fields that depend on the kind.
  */
 export type PeerFrame =
   | { readonly kind: "raft"; readonly message: Message }
   /**
-   * Proposals forwarded to the leader of `term`. Each forwarding attempt is called an offer. The leader appends the
-   * proposals in that term or not at all, so the sender can determine their outcome. The leader replies only to reject
-   * an offer, and the rejection is final for that offer.
+   * Proposals forwarded to the leader of `term`. Each forwarding attempt is called an offer. The leader may append the
+   * proposals only during that term, so once a later term starts, the sender can tell from the log whether they were
+   * committed. The leader replies only to reject an offer, and never appends an offer that it has rejected.
    */
   | {
       readonly kind: "proposals";
@@ -33,23 +34,28 @@ export type PeerFrame =
       readonly term: number;
       readonly error: StoreError | undefined;
       /**
-       * The session that made the offer. That process may have exited since. Undefined if the leader runs an older
-       * release that does not send this field.
+       * Identifies the process that made the offer, because the member may have restarted since. Undefined if the
+       * leader runs an older release that does not send this field.
        */
       readonly session: bigint | undefined;
     }
   /**
-   * Reports which log entry kinds the sender supports (versions.ts). If `asks` is true, the receiver replies with its
-   * own version.
+   * Reports which log entry kinds the sender supports (versions.ts). If `wantsReply` is true, the receiver replies with
+   * its own version.
    */
   | { readonly kind: "version"; readonly version: number; readonly asks: boolean }
   | { readonly kind: "call"; readonly number: number; readonly call: PeerRequest }
-  /** The member list at log index `index`, for a witness or a member that may be behind. */
+  /**
+   * The member list as of log index `index`. Sent to witnesses, which have no log, and to members whose log may be
+   * behind.
+   */
   | { readonly kind: "members"; readonly index: number; readonly members: readonly Member[] }
   | { readonly kind: "answer"; readonly number: number; readonly answer: PeerResponse }
   /**
-   * The sender's disk status. "full": there is no space for the next WAL segment. "behind": there is no space for
-   * replicated entries either.
+   * The sender's disk status:
+   * - "room": the disk has free space.
+   * - "full": there is no space for the next WAL segment.
+   * - "behind": there is no space for replicated entries either, so the sender is falling behind.
    */
   | { readonly kind: "disk"; readonly state: "room" | "full" | "behind"; readonly directory: string }
   /** Offers a snapshot file of `length` bytes. */
@@ -63,8 +69,8 @@ export type PeerFrame =
       readonly bytes: Uint8Array;
     }
   /**
-   * Acknowledges snapshot chunks. Everything before `offset` is durable on the receiver, and the next chunk must start
-   * there. "refused" means that the snapshot is not needed or was corrupt.
+   * Acknowledges snapshot chunks. With state "more", the receiver has written everything before `offset` and needs the
+   * rest. "refused" means that the data was corrupt or could not be stored.
    */
   | {
       readonly kind: "snapshotProgress";
@@ -76,7 +82,6 @@ export type PeerFrame =
 export interface ForwardedProposal {
   /** The offer's number. A proposal that is offered again after a rejection gets a new one. */
   readonly number: number;
-  /** Whether it is a membership change. */
   readonly change: boolean;
   readonly data: Uint8Array;
 }
@@ -111,7 +116,10 @@ export type PeerResponse =
       readonly keys: readonly Uint8Array[];
     }
   | { readonly type: "stateHash"; readonly hash: number; readonly revision: number; readonly compactRevision: number }
-  /** The response to "rejoin": the sender's new member ID and the current member list. */
+  /**
+   * The response to "rejoin". It gives the rejoining member its new place in the cluster: a new ID and the current
+   * member list.
+   */
   | {
       readonly type: "place";
       readonly clusterId: bigint;

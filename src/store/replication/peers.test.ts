@@ -20,7 +20,7 @@ const acceptedFields = { reject: false, index: 5, hintIndex: 0, hintTerm: 0 };
 const entries = [{ type: "normal" as const, term: 9, index: 6, data: new Uint8Array([1]) }];
 const raft = (message: Message): PeerFrame => ({ kind: "raft", message });
 
-/** The frames that a witness may send (raft/witness.ts, witness/witness.ts). */
+/** The frames that a witness (a voter without data) may send (raft/witness.ts, witness/witness.ts). */
 const witnessFrames: readonly PeerFrame[] = [
   raft({ ...envelope, type: "requestVoteResponse", reject: false, commit: 0, commitTerm: 0 }),
   raft({ ...envelope, type: "requestPreVoteResponse", reject: false, commit: 0, commitTerm: 0 }),
@@ -43,6 +43,10 @@ const privilegedFrames: readonly PeerFrame[] = [
   { kind: "snapshotProgress", index: 5, offset: 0, state: "more" },
 ];
 
+/**
+ * Opens the peers of member 1. `receive` delivers a frame from member 3. Calls get no response until `callGate`
+ * resolves.
+ */
 async function openPeers(members: readonly Member[], callGate?: Promise<void>) {
   let handler: PeerHandler | undefined;
   const sent: PeerFrame[] = [];

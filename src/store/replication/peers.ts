@@ -48,9 +48,9 @@ function isAllowedFromWitness(frame: PeerFrame): boolean {
 const unreachableError = (id: bigint) => new StoreError("Unavailable", `Member ${id} cannot be reached: try again`);
 
 /**
- * The connections to the other members, by ID. A peer is identified by its public key, and the log maps keys to
- * members. Until this member has read the log, it relies on the member list that it received when joining, and on the
- * IDs in incoming messages.
+ * The connections to the other members, by member ID. A peer is authenticated by its public key, and the Raft log
+ * records which key belongs to which ID. Until this member has applied the log, it takes that mapping from the member
+ * list that it received when joining, and from the sender IDs in incoming messages.
  */
 export class Peers {
   readonly #clock: Clock;
@@ -58,8 +58,9 @@ export class Peers {
   readonly #inbox: PeerInbox;
   readonly #network: PeerNetwork;
   readonly #selfKey: string;
+  /** A witness that is implemented by external storage (a register) instead of a process. */
   readonly #register: RegisterWitness | undefined;
-  /** The ID of the witness that is backed by external storage (a register) instead of a process, if any. */
+  /** The member ID of `#registerWitness`, if the cluster has such a witness. */
   #registerId: bigint | undefined;
   #isClosed = false;
   readonly #keysById = new Map<bigint, string>();
@@ -180,7 +181,7 @@ export class Peers {
 
   /**
    * Whether a majority of the other voters reject this member, and no peer accepts it. Rejection by a minority proves
-   * nothing, because those voters may not have applied this member's addition yet.
+   * nothing, because those voters may not yet have applied the log entry that added this member.
    */
   get isRejectedByPeers(): boolean {
     const members = this.#network.status().filter(({ publicKey }) => this.#idsByKey.has(publicKey));
@@ -236,7 +237,7 @@ export class Peers {
     if (frame.kind === "raft" && !this.#acceptSenderId(from, frame.message.from)) return;
     const id = this.#idsByKey.get(from);
     if (id === undefined) return;
-    // A witness must not be able to complete a call to another member.
+    // Ignore a witness's response if the call was sent to a different member.
     if (frame.kind === "answer" && this.#witnessKeys.has(from) && this.#pendingCalls.get(frame.number)?.to !== id)
       return;
     if (frame.kind === "answer") this.#takePendingCall(frame.number)?.resolve(frame.answer);
@@ -245,8 +246,9 @@ export class Peers {
   }
 
   /**
-   * Checks that the sender may use this member ID. A sender with a known key may use an unknown ID, because it may have
-   * rejoined in a log entry that this member has not applied yet. A sender may never use another member's ID.
+   * Checks that the sender may use this member ID, and records the ID for its key. An unknown ID is accepted from a
+   * known key: the sender may have rejoined under a new ID, and this member may not have applied that change yet.
+   * Another member's ID is never accepted.
    */
   #acceptSenderId(key: string, id: bigint): boolean {
     const ownerKey = this.#keysById.get(id);

@@ -7,7 +7,6 @@ import type { ForwardedProposal } from "./peer_message.ts";
 export interface Proposal {
   readonly number: number;
   readonly data: Uint8Array;
-  /** Whether it is a membership change. */
   readonly change: boolean;
   /** When the proposal times out, on the monotonic clock. */
   readonly deadlineMs: number;
@@ -23,8 +22,9 @@ export interface Proposal {
  * Tracks the outcome of this process's proposals.
  *
  * A proposal is submitted to the leader of one term, and that leader may append it only in that term. Terms in the log
- * never decrease. So once an entry of a later term is applied, a proposal that is still pending can no longer commit,
- * and is safe to submit again. A leader change therefore delays a client but does not make the outcome uncertain.
+ * never decrease. So once an entry of a later term is applied, a proposal from the earlier term that is still pending
+ * can no longer commit, and is safe to submit again. A leader change therefore delays a client but does not make the
+ * outcome uncertain.
  */
 export class Proposals {
   readonly #pending = new InFlightMap<Proposal>();
@@ -70,7 +70,8 @@ export class Proposals {
   }
 
   /**
-   * Requeues a proposal that is known not to have committed in `term`. Does nothing if it has been resubmitted since.
+   * Requeues a proposal whose submission in `term` did not commit. Term 0 means that it was never submitted. Does
+   * nothing if the proposal has been resubmitted since.
    */
   requeue(number: number, term = 0): void {
     const proposal = this.#pending.get(number);
@@ -79,7 +80,7 @@ export class Proposals {
     this.#unsubmitted.add(proposal);
   }
 
-  /** Fails a proposal that is known not to have committed in `term`. Does nothing if it has been resubmitted since. */
+  /** Like `requeue`, but fails the proposal with `error`. */
   reject(number: number, error: StoreError, term = 0): void {
     if (this.#pending.get(number)?.term === term) this.#take(number)?.reject(error);
   }
@@ -119,8 +120,8 @@ export class Proposals {
   }
 
   /**
-   * Fails the pending proposals submitted in `term` or earlier. Called when a peer's snapshot replaced those terms'
-   * entries, which leaves the outcome of these proposals unknown.
+   * Fails the pending proposals submitted in `term` or earlier. Called after a peer's snapshot was installed. This
+   * member never sees the entries that the snapshot covers, so it cannot tell whether these proposals committed.
    */
   failSkippedTerms(term: number): void {
     for (const { number, term: submittedTerm } of this.#pending.list())
@@ -165,7 +166,10 @@ function toForwardedProposal({ offer = 0, change, data }: Proposal): ForwardedPr
   return { number: offer, change, data };
 }
 
-/** How many offers a leader remembers per session. This is far more than can be in flight. */
+/**
+ * How many offers a leader remembers per session (one run of a sending process). This is far more than can be in
+ * flight.
+ */
 const maxRememberedOffers = 20_000;
 
 /** The rejection of an offer. Without an `error`, the proposal may be offered again under a new number. */

@@ -18,7 +18,9 @@ const messageTypes = [
   "propose",
   "readIndex",
   "readIndexResponse",
+  // Replaces appendEntries for a witness, a member that votes but stores no data.
   "witnessAppend",
+  // A starting member's query for another member's state.
   "recovery",
   "recoveryResponse",
 ] as const;
@@ -133,6 +135,7 @@ export function writeMessage(writer: ByteWriter, message: Message): void {
         writer.varint(field);
       writer.varint(message.match);
       writer.varint(message.matchTerm);
+      // `pair` is true if the sender and the receiver are the only voters.
       writer.u8(message.pair ? 1 : 0);
       break;
     case "installSnapshot":

@@ -3,22 +3,23 @@ import type { ReadState } from "../../raft/types.ts";
 import { StoreError } from "../store.ts";
 
 interface ReadBatch {
+  /** The ID of the ReadIndex request. Raft returns it with the result. */
   readonly context: number;
   readonly deadlineMs: number;
   readonly promise: Promise<void>;
   readonly resolve: () => void;
   readonly reject: (error: StoreError) => void;
-  /** The tick at which the request was sent to Raft, or undefined if it has not been sent. */
+  /** The Raft tick at which the request was sent, or undefined if it has not been sent. */
   sentAtTick: number | undefined;
 }
 
-/** Batches the reads of one event-loop tick into a ReadIndex request (Raft thesis §6.4), and retries lost requests. */
+/** Batches concurrent reads into one ReadIndex request (Raft thesis §6.4), and retries lost requests. */
 export class Reads {
   readonly #requestIndex: (context: number) => boolean;
   /** The batch that new reads join. */
   #openBatch: ReadBatch | undefined;
   readonly #pending = new InFlightMap<ReadBatch>();
-  /** Reads whose index is known but not applied yet. */
+  /** Batches that have received their read index, and are waiting for this member to apply the log up to it. */
   #confirmed: { readonly index: number; readonly read: ReadBatch }[] = [];
   #nextContext = 1;
 
@@ -27,7 +28,7 @@ export class Reads {
     this.#requestIndex = requestIndex;
   }
 
-  /** Resolves when the state is at least as new as everything acknowledged before the call. */
+  /** Resolves once this member has applied every write that was acknowledged before this call. */
   barrier(deadlineMs: number): Promise<void> {
     if (this.#openBatch === undefined) {
       const { promise, resolve, reject } = Promise.withResolvers<void>();

@@ -35,16 +35,16 @@ export interface ReplicaOptions {
   readonly snapshotBytes: number;
   readonly maxRequestBytes: number;
   readonly requestTimeoutMs: number;
-  /** A substitute for the entry kinds that this release supports. For tests only. */
+  /** Overrides which kinds of log entry this release supports. For tests only. */
   readonly versions: EntryVersions | undefined;
-  /** If undefined, the store has a single member and uses no network. */
+  /** The settings for connecting to other members. Undefined for a single-member store without a network. */
   readonly cluster: ClusterOptions | undefined;
   readonly reads: "quorum" | "lease";
   /** Handles a request while this member is the leader. */
   readonly onCall: (publicKey: string, call: LeaderRequest) => Promise<PeerResponse>;
   /** Validates a membership change on the leader before it is proposed. Throws a StoreError to reject it. */
   readonly checkChange: (command: Command) => void;
-  /** Called whenever entries may have been applied. */
+  /** Called whenever entries may have been applied. A leader is active once it has applied an entry of its own term. */
   readonly onApplied: (isActiveLeader: boolean) => void;
   readonly onFailure: ((error: Error) => void) | undefined;
 }
@@ -91,7 +91,7 @@ const firstContactTimeoutMs = 500;
 const transferTimeoutMs = 5000;
 /** The retry interval for reads that have had no response. */
 const readRetryTicks = 3;
-/** The pause after each part of the state that a corruption check hashes. */
+/** The corruption check hashes the state in chunks, and pauses this long between them. */
 const hashPauseMs = 5;
 /** The timeout for a hash request to another member. Far longer than hashing the largest state takes. */
 const hashTimeoutMs = 10 * 60_000;
@@ -106,8 +106,8 @@ const fullDiskGraceMs = 1000;
  */
 const transferRetryMs = 30_000;
 /**
- * How many ticks peers must keep addressing this member by a different ID before it rejoins the cluster. This is longer
- * than any message can be in flight.
+ * If peers address this member by a different ID for this many ticks, its own ID is obsolete and it rejoins the
+ * cluster. The wait rules out delayed messages, because no message stays in flight this long.
  */
 const foreignIdTicks = 80;
 /**
@@ -139,13 +139,13 @@ export class Replica {
   /** Distinguishes this process's proposals from those of earlier processes and other members. */
   readonly #session: bigint;
   #nextProposalNumber = 1;
-  /** Whether a peer has reconnected since the pending forwarded proposals were last resent. */
+  /** True if a peer has reconnected, so that forwarded proposals must be resent. */
   #hasReconnected = false;
   readonly #discovery: PeerDiscovery;
-  /** The tick at which peers started to address this member only by a different ID. */
+  /** The tick since which peers have addressed this member by an ID other than its own. */
   #foreignIdSinceTick: number | undefined;
   #isMarkingRejoin = false;
-  /** Whether the last replicated entries were dropped for lack of space, so that this member is falling behind. */
+  /** Whether the latest entries from the leader were dropped because the disk is full. */
   #isDiskFull = false;
   #lastHadSpaceAtMs: number;
   readonly #fullDisks: FullDisks;
@@ -157,7 +157,6 @@ export class Replica {
   #pumpScheduled = false;
   #applyTimer: Timer | undefined;
   #appendInFlight: Promise<void> | undefined;
-  /** Reserves WAL space for new entries. Unrelated to Kubernetes admission. */
   readonly #walAdmission: Admission;
   readonly #snapshotter: Snapshotter;
   #wasLeader = false;
@@ -317,7 +316,8 @@ export class Replica {
   /** Throws Unavailable if there has been no leader for longer than an election takes, so that requests fail fast. */
   checkHasLeader(): void {
     this.checkAlive();
-    // `#leaderlessSinceMs` is stale until `#trackLeaderChange` has seen the loss and cleared `#knownLeader`.
+    // Also check `#knownLeader`. Until `#trackLeaderChange` clears it, `#leaderlessSinceMs` still refers to an earlier
+    // outage.
     if (this.raft.leader !== noMember || this.#knownLeader !== noMember || this.#isAlone) return;
     if (this.#options.clock.monotonicMs() - this.#leaderlessSinceMs >= quorumLostAfterMs)
       throw new StoreError("Unavailable", this.noLeaderReason());
@@ -332,8 +332,8 @@ export class Replica {
   }
 
   /**
-   * Throws Unavailable if this follower has no disk space for new entries, because it could then never apply the
-   * entries that a request waits for.
+   * Throws Unavailable if this is a follower with no disk space for new entries. Such a follower cannot apply new
+   * entries, so requests would only wait until they time out.
    */
   #checkSpace(): void {
     if (this.#isDiskFull && this.wal.isFull && this.raft.role !== "leader") throw this.#diskFullError();
@@ -363,6 +363,8 @@ export class Replica {
   }
 
   #reportDiskState(): void {
+    // "room" means free space, "full" means no space for the next WAL segment, and "behind" means that entries are
+    // being dropped.
     const state = !this.wal.isFull ? "room" : this.#isDiskFull ? "behind" : "full";
     const others = this.state.members.list().filter(({ id, role }) => id !== this.memberId && role !== "witness");
     const hasChanged = this.#fullDisks.announce(
@@ -463,7 +465,8 @@ export class Replica {
     if (this.raft.role !== "leader") return false;
     this.#versions.check(data, this.state.members.list(), this.memberId);
     if (isMembershipChange) {
-      // This may run after a stall, before the next tick has detected it.
+      // `checkChange` relies on which peers have responded recently. That information is stale after a stall, so check
+      // for a stall now instead of waiting for the next tick.
       if (!this.#isAlone) this.#dropLeaseIfStalled();
       this.#options.checkChange(decodeProposal(data).command);
     }
@@ -530,13 +533,15 @@ export class Replica {
   }
 
   /**
-   * Appends forwarded proposals if this member is still the leader of `term`. A former leader does not reply, because
-   * it may have appended them earlier. The sender learns the outcome from the first entry of a later term.
+   * Appends forwarded proposals if this member is still the leader of `term`. A former leader must not send a
+   * rejection, because it may have appended the same proposals while it was the leader. The sender learns the outcome
+   * when it applies an entry of a later term.
    */
   async #appendForwarded(from: MemberId, { term, session, proposals }: ForwardedProposals): Promise<void> {
     for (const { number, change, data } of proposals) {
       if (!this.#isLeaderIn(term)) break;
       const previousResult = this.#deduplicator.recordOffer(session, term, number);
+      // "taken" means that this offer was already accepted, so this is a duplicate.
       if (previousResult === "taken") continue;
       const rejection = previousResult === "new" ? await this.#tryForwarded(term, change, data) : previousResult;
       if (rejection === undefined) continue;
@@ -564,8 +569,8 @@ export class Replica {
   }
 
   /**
-   * Resolves when the state includes everything acknowledged before the call (Raft thesis §6.4). Throws like
-   * `checkHasLeader`.
+   * Resolves once this member has applied every write that was acknowledged before this call (Raft thesis §6.4). Throws
+   * Unavailable immediately if quorum is lost.
    */
   readBarrier(): Promise<void> {
     this.checkHasLeader();
@@ -637,7 +642,8 @@ export class Replica {
     for (const entry of ready.committedEntries) this.#apply(entry);
     const last = ready.committedEntries[ready.committedEntries.length - 1];
     if (last !== undefined) {
-      // Retain at most twice the size of a snapshot. Beyond that, a snapshot is cheaper to send than the entries.
+      // Limit the entries kept in memory to twice the size of a snapshot. Beyond that, a snapshot is cheaper to send
+      // than the entries.
       const bytes = Math.min(
         maxRetainedBytes,
         2 * Math.max(this.#options.snapshotBytes, this.#snapshotter.lastSnapshotBytes),
@@ -736,7 +742,8 @@ export class Replica {
       this.#foreignIdSinceTick ??= this.#ticks;
       return;
     }
-    // Only a request shows that this member's ID is still valid, because peers also send responses to former members.
+    // A request addressed to this member's ID shows that the ID is still valid. A response does not, because peers also
+    // respond to former members.
     if (!message.type.endsWith("Response")) this.#foreignIdSinceTick = undefined;
     if (message.type === "appendEntries") {
       let walBytes = 0;
@@ -746,7 +753,7 @@ export class Replica {
         const wasDiskFull = this.#isDiskFull;
         this.#isDiskFull = this.#walAdmission.isFullFor(walBytes);
         if (this.#isDiskFull && !wasDiskFull) {
-          // Pending requests would wait for entries that this member cannot store.
+          // Fail the pending requests, because they are waiting for entries that this member cannot store.
           this.#reads.rejectAll(this.#diskFullError());
           this.#proposals.rejectAll(this.#diskFullError());
         }
@@ -754,8 +761,8 @@ export class Replica {
       }
     }
     if (message.type === "installSnapshot" || message.type === "propose") return;
-    // A member with no configuration must not vote. Either it has just joined, or its disk was rolled back to the time
-    // of joining and it may have voted since.
+    // A member with an empty Raft configuration must not vote. It looks newly joined, but its disk may have been rolled
+    // back to that state. In that case it has forgotten its votes and could vote twice in one term.
     const isVote = message.type === "requestVote" || message.type === "requestPreVote";
     if (isVote && this.raft.conf.voters.length === 0) return;
     this.#dropLeaseIfTicksLag();

@@ -7,7 +7,9 @@ setDefaultTimeout(60_000);
 
 const bytes = (text: string) => new TextEncoder().encode(text);
 
-/** The election timeout is 1.5 to 3 s, so slowness should reduce throughput but not cause an election. */
+/**
+ * The election timeout is 1.5 to 3 s. The delays in these tests should reduce throughput, but not cause an election.
+ */
 describe("leadership does not change", () => {
   let cluster: StoreCluster | undefined;
   afterEach(async () => {
@@ -20,6 +22,7 @@ describe("leadership does not change", () => {
 
   /**
    * Writes continuously through the leader, and checks that leadership does not change. Returns the number of writes.
+   * `injectFault` sets up the fault, and returns a function to run before each write.
    */
   async function countWritesUnderFault(
     seed: number,

@@ -91,7 +91,7 @@ describe("The tick monitor", () => {
           sinceTick += Math.max(0, ms);
         }
         if (nextRandom() < 0.4) continue;
-        // When the monitor reports a slip, earlier heartbeats no longer grant a lease.
+        // Drift makes the leader drop its lease, so forget the heartbeats that the lease was based on.
         if (monitor.detectDrift()) heartbeats = [];
         for (const heartbeat of heartbeats)
           expect(clock.monotonic - heartbeat.atMs).toBeLessThanOrEqual((ticks - heartbeat.ticks + 2) * 100 + 10.001);

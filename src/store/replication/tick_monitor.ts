@@ -39,8 +39,8 @@ export class TickMonitor {
     const wallClockJumpMs = this.#clock.now() - this.#startWallMs - elapsedMs;
     if (tickLagMs > -this.#tickMs / 10 && tickLagMs <= 2 * this.#tickMs && Math.abs(wallClockJumpMs) <= this.#tickMs)
       return false;
-    // Restart the measurement from the beginning of the current tick. Otherwise a heartbeat sent now could appear more
-    // recent than it is.
+    // Restart the measurement from the start of the current tick, not from now. The part of this tick that has already
+    // passed must count as elapsed time, or the next measurement would underestimate the lag.
     const sinceTickMs = Math.min(this.#tickMs, Math.max(0, nowMs - this.#lastTickMs));
     this.#ticks = 0;
     this.#startMs = nowMs - sinceTickMs;

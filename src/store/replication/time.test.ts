@@ -157,7 +157,7 @@ describe("History", () => {
     }
     compactions.delete(0);
     expect(compactions.size).toBe(3);
-    // A large backlog is not postponed.
+    // With many revisions, compaction does not wait for the hour to pass.
     for (let at = 0; at < 200; at++) await put(store, "a");
     await clock.advance(600_000);
     await put(store, "a");

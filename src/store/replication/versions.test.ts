@@ -142,7 +142,7 @@ test("a member's version is requested again if its report may have been lost", (
   // After reconnecting, the peer may be running a different release.
   versions.onPeerConnected(2n);
   expect(() => versions.check(entry, members, 1n)).toThrow("Member n2 does not support");
-  // A witness reads no entries.
+  // A witness (a voter without data) never reads log entries, so its version does not matter.
   versions.check(
     entry,
     members.map((member) => ({ ...member, role: "witness" })),

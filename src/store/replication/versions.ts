@@ -5,7 +5,7 @@ import { StoreError } from "../store.ts";
 import { type CommandKind, commandSetVersion, commandSince, kindOfProposal } from "./command.ts";
 import type { PeerFrame } from "./peer_message.ts";
 
-/** The entry kinds that a release supports: those of its own version and all earlier ones. */
+/** Describes which kinds of log entry a release supports. It supports every kind introduced at or before `version`. */
 export interface EntryVersions {
   readonly version: number;
   /** The first version that supports this kind. */

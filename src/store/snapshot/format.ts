@@ -78,8 +78,8 @@ function encodeSnapshotHeader(memberId: bigint): Uint8Array {
 }
 
 /**
- * Encodes a snapshot in chunks of about 128 KiB, so that the consumer can yield between them. `heads` holds each key's
- * newest version, in key order.
+ * Encodes a snapshot in chunks of about 128 KiB, so that the caller can yield to the event loop between chunks. `heads`
+ * holds each key's newest version, in key order.
  */
 export function* encodeSnapshot(state: SnapshotState, heads: Iterable<Version>): Generator<Uint8Array, void> {
   yield encodeSnapshotHeader(state.memberId);
@@ -137,7 +137,10 @@ export class SnapshotDecoder {
   #formatVersion = 0;
   #memberId = 0n;
   #frameCount = 0;
-  /** The last complete frame. It is not decoded yet, because it is the trailer if the file ends here. */
+  /**
+   * The last complete frame. Decoding waits for the next frame, because the final frame of a file (the trailer) has a
+   * different layout.
+   */
   #lastFrame: Uint8Array | undefined;
   #state: SnapshotState | undefined;
   #versionCount = 0;

@@ -87,13 +87,17 @@ export async function readSnapshot(disk: Disk, directory: string): Promise<Loade
   if (newest !== undefined) return newest;
   const previous = await readSnapshotFile(disk, previousSnapshotPath(directory));
   if (previous === undefined) return undefined;
-  // A crash interrupted `writeSnapshot` between its renames. The log still has everything after the previous snapshot.
+  // Only the previous snapshot exists, so a crash interrupted `writeSnapshot` between its renames. Make that snapshot
+  // current again. Nothing is lost, because the log still has all later entries.
   await disk.rename(previousSnapshotPath(directory), path);
   await disk.syncDirectory(directory);
   return previous;
 }
 
-/** Reads the snapshot at `path`, if it exists. With `versions: "check"`, it only verifies the file. */
+/**
+ * Reads the snapshot at `path`, if it exists. Pass `versions: "check"` to verify the file without loading its keys and
+ * values.
+ */
 export async function readSnapshotFile(
   disk: Disk,
   path: string,

@@ -13,7 +13,7 @@ import { type LoadedSnapshot, previousSnapshotBytes, writeSnapshot } from "./sna
 const maxExtraLogBytes = 64 * 1024 * 1024;
 /** A new snapshot is worth writing once the state has shrunk by this factor. */
 const shrinkFactor = 4;
-/** How long to wait after a failed snapshot before writing a snapshot whose only purpose is to free disk space. */
+/** After a failed snapshot, a shrunken state does not trigger another snapshot for this long. */
 const shrinkRetryMs = 60_000;
 
 export interface SnapshotterOptions {
@@ -40,6 +40,7 @@ export class Snapshotter {
   /** The log's growth since the last snapshot. */
   #logBytes: number;
   #lastSnapshotBytes: number;
+  /** The size of the snapshot before the last one, which is kept as a fallback. */
   #previousSnapshotBytes = 0;
   /** The size of the keys and values when the last snapshot was written. */
   #stateBytes: number;
@@ -82,8 +83,8 @@ export class Snapshotter {
   }
 
   /**
-   * Starts writing a snapshot, unless a peer's snapshot is being installed. In that case the local state is older, so
-   * an older snapshot would overwrite the peer's snapshot and leave a gap before the start of the log.
+   * Starts writing a snapshot. Does nothing while a peer's snapshot is being installed. A local snapshot would
+   * overwrite that file with older state, and the entries between that state and the start of the log would be missing.
    */
   begin(): void {
     if (!this.#isInstalling) this.#inProgress ??= this.#write();
@@ -121,8 +122,8 @@ export class Snapshotter {
   }
 
   /**
-   * Whether most of the data in a retained snapshot has been deleted and compacted. Freeing that disk space takes two
-   * new snapshots, because the previous snapshot is always kept.
+   * Whether a snapshot on disk is much larger than needed, because most of its data has since been deleted and
+   * compacted. Two snapshots are kept on disk, so it takes two new ones to free all of the space.
    */
   get #hasShrunk(): boolean {
     const { clock, snapshotBytes, state } = this.#options;

@@ -104,6 +104,7 @@ class Exchange {
   }
 }
 
+/** Gives up silently after 20,000 microtasks, so a condition of `() => false` just lets pending work finish. */
 async function settle(condition: () => boolean): Promise<void> {
   for (let turn = 0; turn < 20_000 && !condition(); turn++) await Promise.resolve();
 }

@@ -20,7 +20,7 @@ export interface SnapshotTransferOptions {
   readonly onSent: (to: MemberId, delivered: boolean) => void;
   /** Called when this member's own snapshot turns out to be corrupt, so that a new one is written. */
   readonly onCorrupt: () => void;
-  /** Called with the Raft message for a peer's snapshot once that snapshot is durable and verified. */
+  /** Called once a peer's snapshot is durable and verified. `message` should be passed to Raft. */
   readonly onReceived: (message: InstallMessage) => void;
 }
 
@@ -117,7 +117,8 @@ export class SnapshotTransfer {
   tick(): void {
     for (const [to, outgoing] of this.#outgoing) {
       if (++outgoing.silentTicks % resendTicks !== 0) continue;
-      // The receiver needs time to verify a complete file. Repeat the offer meanwhile, in case its reply was lost.
+      // If all chunks were sent, the receiver may still be verifying the file, so do not fail yet. Repeat the offer
+      // instead, in case the receiver's reply was lost.
       const isAwaitingVerification = outgoing.nextOffset === outgoing.length && outgoing.silentTicks < 10 * resendTicks;
       if (isAwaitingVerification && this.#sendOffer(outgoing.message, outgoing.length)) outgoing.offeredAgain = true;
       else void this.#enqueue(() => this.#failOutgoing(to));
@@ -156,8 +157,8 @@ export class SnapshotTransfer {
       this.#options.onSent(from, state === "done");
       return;
     }
-    // The first reply to an offer sets the start offset. Later replies only acknowledge chunks, so they never move the
-    // offset back.
+    // After a repeated offer, resume at the receiver's offset. Otherwise never move back, because later chunks may
+    // already be in flight.
     outgoing.nextOffset = outgoing.offeredAgain ? offset : Math.max(offset, outgoing.nextOffset);
     outgoing.offeredAgain = false;
     while (outgoing.nextOffset < outgoing.length && outgoing.nextOffset - offset < windowBytes) {

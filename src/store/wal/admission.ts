@@ -29,7 +29,7 @@ export class Admission {
     return this.#options.wal.checkSpace(this.#outstandingBytes + cost) === "yes";
   }
 
-  /** Whether the disk has no space for `cost` bytes, and no new segment is being prepared. */
+  /** Whether the disk has no space for `bytes`, and no new segment is being prepared. */
   isFullFor(cost: number): boolean {
     return this.#options.wal.checkSpace(this.#outstandingBytes + cost) === "full";
   }
@@ -45,22 +45,22 @@ export class Admission {
   }
 
   /**
-   * Clears all reservations once nothing is pending. Entries that a new leader truncated are never written, so their
-   * reservations would otherwise leak.
+   * Clears all reservations. Call this when no entries are waiting to be written. A new leader can truncate entries
+   * before they are written, and their reservations would otherwise leak.
    */
   releaseAll(): void {
     this.#outstandingBytes = 0;
   }
 
   /**
-   * Resolves when there is space for `cost` bytes. The space is not reserved, so the caller must use it immediately or
-   * not at all.
+   * Resolves when there is space for `bytes`. The space is not held for the caller, so the caller must call `reserve`
+   * before its next await.
    */
   async waitForSpace(cost: number): Promise<void> {
     await this.#admit(cost);
-    // Release the reservation, which only kept other callers from taking the space during the await. The store may have
-    // stopped in the meantime.
+    // The reservation only protected the space until this method resumed, so release it.
     this.release(cost);
+    // The store may have stopped during the wait.
     this.#options.checkAlive();
   }
 
@@ -79,7 +79,7 @@ export class Admission {
           "NoSpace",
           `${describeFullDisk()}: nothing was changed. Writes resume automatically when disk space is freed`,
         );
-      // The space may be held by entries that were proposed earlier in this tick and still have to be written.
+      // Trigger a write, because entries proposed earlier in this tick hold their reservations until they are written.
       scheduleWrite();
       await new Promise<void>((resolve) => {
         this.#waiters.push(resolve);

@@ -24,10 +24,7 @@ import { crc32 } from "../checksum.ts";
  * starts out zeroed. So a torn record is all zeros in at least one sector. The mask is chosen so that an intact record
  * has at least two non-zero bytes in every sector. One flipped bit therefore cannot make an intact record look torn.
  */
-/**
- * The format version that this release writes. Version 2 added batches that restart the log, and the file size in the
- * header.
- */
+/** The format version that this release writes. Version 2 added `Batch.restartAfter` and `SegmentHeader.size`. */
 export const formatVersion = 2;
 const oldestFormatVersion = 1;
 const segmentHeaderBytes = 64;
@@ -80,7 +77,10 @@ export function decodeSegmentHeader(bytes: Uint8Array): SegmentHeader | string {
   };
 }
 
-/** Reads the salt without verifying the header. A record whose checksum matches proves that the salt is correct. */
+/**
+ * Reads the salt from a header that may be damaged. This is safe, because with a wrong salt no record passes its
+ * checksum.
+ */
 export function segmentSalt(bytes: Uint8Array): number {
   return bytes.length < 16 ? 0 : new DataView(bytes.buffer, bytes.byteOffset).getUint32(12, true);
 }
@@ -121,8 +121,9 @@ export function finishRecord(writer: ByteWriter, sequence: number, salt: number,
   view.setUint32(0, payloadLength, true);
   view.setBigUint64(8, BigInt(sequence), true);
   let mask = 0;
-  // Find a mask that leaves two non-zero bytes in every sector. A sector rules out a mask only if nearly all of its
-  // bytes equal that mask, so only a crafted value could rule out all masks.
+  // Try masks until every sector has at least two non-zero bytes. A mask fails only if some sector consists almost
+  // entirely of that byte value, which XOR turns into zeros. Only a deliberately crafted payload could make all masks
+  // fail.
   while (mask < 255 && !hasDataInEverySector(record, offset)) {
     const nextMask = mask + 1;
     for (let at = 0; at < payload.length; at++) payload[at] = (payload[at] ?? 0) ^ mask ^ nextMask;
@@ -181,7 +182,8 @@ export function readIntactRecord(
 const zeros = new Uint8Array(64 * 1024);
 
 export function isZero(bytes: Uint8Array): boolean {
-  // Use the runtime's memcmp, because startup checks entire segments.
+  // Compare against a block of zeros with the native memcmp. Speed matters, because entire segments are checked at
+  // startup.
   for (let at = 0; at < bytes.length; at += zeros.length) {
     const part = bytes.subarray(at, at + zeros.length);
     if (compareBytes(part, part.length === zeros.length ? zeros : zeros.subarray(0, part.length)) !== 0) return false;
@@ -205,8 +207,8 @@ export interface Batch {
   readonly hardState: HardState;
   readonly entries: readonly Entry[];
   /**
-   * Set if a peer's snapshot was installed up to this index, which makes all earlier records obsolete. Such a batch has
-   * no entries.
+   * The index of a snapshot that was installed from a peer. The log restarts after this index, so all earlier records
+   * are obsolete. A batch with this field has no entries.
    */
   readonly restartAfter?: number;
 }

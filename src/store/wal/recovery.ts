@@ -51,7 +51,7 @@ export interface TornTail {
 
 /**
  * Reads and verifies every segment without changing anything. An incomplete last write is returned as `torn`. Any other
- * damage throws Corrupt with the file, offset and next step.
+ * damage throws Corrupt with the file, the offset and advice for the user.
  *
  * `leftovers` lists the files to delete once the log is known to be complete. These are temporary files, and old
  * segments left behind by an interrupted deletion (those before a gap in the numbering).
@@ -129,8 +129,8 @@ function tornTail(logEnd: { path: string; offset: number; rest: Uint8Array } | u
  * Overwrites a torn record with zeros, so that its remains cannot be mistaken for part of a later record.
  *
  * If the process is killed or the sync fails, the zeros may be only in the page cache, and the record could reappear
- * after the next power failure. To prevent that, a marker file exists until the zeros are durable. If the next start
- * finds the marker, it writes the zeros again.
+ * after the next power failure. To prevent that, a marker file named "cutting" is kept until the zeros are durable. If
+ * the marker exists at startup, the zeros are written again.
  */
 export async function zeroTornTail(
   disk: Disk,
@@ -210,11 +210,11 @@ function readSegment(
 }
 
 /**
- * Replays the records, and returns the last hard state and the entries after the snapshot. An entry replaces any
- * earlier entry at its index, and all entries after that (Raft thesis §3.5).
+ * Replays the records, and returns the last hard state and the entries after the snapshot. If an index appears again,
+ * the log is truncated at that index and continues with the new entry (Raft thesis §3.5).
  *
- * If the log conflicts with the snapshot's last entry, no entries are returned. This happens after a crash between
- * installing a peer's snapshot and writing the batch that restarts the log.
+ * If the log conflicts with the snapshot's last entry, no entries are returned. This happens if a member installs a
+ * peer's snapshot and then crashes before it writes the `restartAfter` batch.
  */
 export function replayBatches(
   segments: readonly RecoveredSegment[],

@@ -16,7 +16,7 @@ import { segmentPath } from "./recovery.ts";
 export interface Salvage {
   readonly clusterId: bigint | undefined;
   readonly memberId: bigint | undefined;
-  /** The consecutive entries after the snapshot, up to the first damage that may have destroyed entries. */
+  /** The consecutive entries after the snapshot. The list stops at the first gap in the log. */
   readonly entries: readonly Entry[];
   /** The newest hard state in any intact record, so that no term is reused. */
   readonly hardState: HardState;
@@ -32,8 +32,8 @@ interface IntactRecord {
 }
 
 /**
- * Reads every intact record, including those after damage, without changing anything. Only valid for a single-member
- * store, in which no later leader can have overwritten entries.
+ * Reads every intact record, even beyond damaged ones, without changing anything. Use this only for a single-member
+ * store. With several members, a lost record could have overwritten entries that look intact.
  */
 export async function salvageLog(
   disk: Disk,
@@ -53,7 +53,7 @@ export async function salvageLog(
     }
     const found = intactRecords(bytes, segmentSalt(bytes));
     records.push(...found.records);
-    // Ignore the preallocated empty segment, which cannot have lost anything.
+    // The last non-empty segment decides whether the tail is damaged. An empty segment was only preallocated.
     if (found.records.length > 0 || found.hasTrailingData) isTailDamaged = found.hasTrailingData;
   }
   // A member that has ever run has written at least one record. If none was found, all records were lost.
@@ -113,7 +113,8 @@ function joinRecords(
     highestSeenIndex = Math.max(highestSeenIndex, batch.hardState.commit, last?.index ?? 0);
     const isConsecutive = previousSequence === undefined || sequence === previousSequence + 1;
     previousSequence = sequence;
-    // A gap is harmless only if the snapshot covers the missing records.
+    // Missing records do not matter while `entries` is empty, because the snapshot may cover them. The index check
+    // below verifies that.
     if (!isConsecutive && entries.length > 0) hasGap = true;
     if (hasGap || first === undefined) continue;
     if (first.index > snapshotIndex + entries.length + 1) {

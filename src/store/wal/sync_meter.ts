@@ -12,7 +12,7 @@ export class SyncMeter {
   readonly #counts: number[] = [...boundsMs, 0].map(() => 0);
   #startedMs: number | undefined;
   count = 0;
-  /** The bytes of records synced, excluding the zero-filling of new segments. */
+  /** The total size of the synced records. Zero-filling new segments does not count. */
   bytes = 0;
   totalMs = 0;
 

@@ -24,13 +24,13 @@ export interface WalOptions {
   readonly random: Random;
   readonly log: Log;
   readonly directory: string;
-  /** Size of a segment; a record must fit into half of one. */
+  /** The size of a segment. A record may be at most half this size. */
   readonly segmentBytes: number;
   /** Returns the cluster and member IDs for a new log. An existing log has them in its segment headers. */
   readonly identity: () => { readonly clusterId: bigint; readonly memberId: bigint };
   /** The position of the loaded snapshot. Entries up to it are not needed. */
   readonly snapshot: { readonly index: number; readonly term: number };
-  /** The meter that records sync latency. If absent, the WAL creates its own. */
+  /** Records sync latency. If absent, the WAL creates its own. */
   readonly syncMeter?: SyncMeter;
 }
 
@@ -64,7 +64,7 @@ const reservedBytes = 4096;
  * proposal is admitted (`checkSpace`) rather than in the middle of a write.
  *
  * A failed write is retried only if the disk was full. A failed sync is never retried, because it is unknown which data
- * reached the disk. That `append` and all later calls throw.
+ * reached the disk. After a failed sync, the current `append` and all later ones throw.
  */
 export class Wal {
   readonly syncMeter: SyncMeter;
@@ -74,6 +74,7 @@ export class Wal {
   /** All segments, oldest first, the current one last. */
   readonly #segments: Segment[];
   #current: Segment;
+  /** The preallocated next segment. */
   #spare: Segment | undefined;
   #sparePreparation: Promise<void> | undefined;
   #retryTimer: Timer | undefined;
@@ -322,8 +323,8 @@ export class Wal {
   }
 
   /**
-   * Deletes the segments that hold only entries up to `index`. The segment with the last durable record is kept,
-   * because that record has the term and vote, and the current segment may still be empty.
+   * Deletes the segments that hold only entries up to `index`. The segment with the last durable record is always kept,
+   * because that record has the term and vote. It is not always the current segment, which may still be empty.
    */
   async deleteSegmentsThrough(index: number): Promise<void> {
     let removedCount = 0;
@@ -348,7 +349,7 @@ export class Wal {
     for (const { file } of files) await file.close();
   }
 
-  /** Makes an append that is waiting for disk space fail with Unavailable. Used at shutdown. */
+  /** Aborts an append that is waiting for disk space. The append throws Unavailable. Used at shutdown. */
   abortPendingAppend(): void {
     this.#closed = true;
   }

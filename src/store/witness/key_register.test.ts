@@ -27,6 +27,8 @@ const openStore = () =>
     compaction: "off",
   });
 
+// A witness is a Raft voter without data. Its register is the external storage that holds its term, vote and log
+// position.
 witnessRegisterContract("A witness register kept in a key of an embedded store", async () => {
   const store = await openStore();
   return {

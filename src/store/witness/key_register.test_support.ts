@@ -7,8 +7,8 @@ const count = z.int().min(0);
 const RecordText = z.object({ term: count, vote: IdText, lastTerm: count, lastIndex: count });
 
 /**
- * Stores a witness's record as a key in another store, such as etcd. Reads are linearizable. The key's mod revision
- * serves as the version for compare-and-swap, and is 0 while the key is missing.
+ * Stores the state of a witness (a Raft voter without data) under one key of another store, such as etcd. Reads are
+ * linearizable. The key's mod revision serves as the version for compare-and-swap, and is 0 while the key is missing.
  */
 export class WitnessKey implements WitnessRegister<number> {
   readonly #store: Pick<Store, "range" | "txn">;

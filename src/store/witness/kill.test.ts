@@ -1,4 +1,7 @@
-/** Runs two data members and a witness as separate processes on loopback, and kills each data member in turn. */
+/**
+ * Runs two data members and a witness (a voter without data) as separate processes on loopback, and kills each data
+ * member in turn.
+ */
 
 import { afterEach, expect, test } from "bun:test";
 import { mkdtempSync, rmSync, statSync } from "node:fs";
@@ -21,6 +24,7 @@ import type { ClusterOptions } from "../membership/peer_discovery.ts";
 import { witnessFilePath } from "./record_file.ts";
 import { containsWitness, startWitness } from "./witness.ts";
 
+/** The IDs and member list that a new member needs in order to join. */
 const SlotText = z.object({ clusterId: IdText, memberId: IdText, members: z.array(MemberText) });
 const ChildOptions = z.object({
   name: z.string(),
@@ -28,7 +32,7 @@ const ChildOptions = z.object({
   directory: z.string(),
   port: z.number(),
   identity: z.object({ certificatePem: z.string(), privateKeyPem: z.string(), publicKeySha256: z.string() }),
-  /** The run number. It is part of every key that this process writes. */
+  /** Differs for each start of a member. Every written key includes it, so keys stay unique across restarts. */
   run: z.number(),
   slot: SlotText.optional(),
 });
@@ -209,8 +213,8 @@ test("no acknowledged write is lost when each data member is killed in turn", as
     );
   const witnessFileMtime = () => statSync(witnessFilePath(w.options.directory)).mtimeMs;
   /**
-   * Waits until the leader stops writing to the witness (a voter without data), which shows that the follower is in
-   * sync.
+   * Waits until the follower is in sync. At that point the leader no longer needs the witness to commit, so the
+   * witness's file stops changing.
    */
   const untilWitnessIdle = async () => {
     const [mtimeBefore, acknowledgedBefore] = [witnessFileMtime(), acknowledged.size];

@@ -13,8 +13,10 @@ import { MemoryRegister } from "./register.test_support.ts";
 import { type RegisterUnderTest, witnessRegisterContract } from "./register_contract.ts";
 
 const identity = { clusterId: 5n, memberId: 9n };
+/** Builds a record, which is the Raft state of a witness. A witness is a member that votes but stores no data. */
 const recordAt = (term: number, lastIndex: number): WitnessRecord => ({ term, vote: 7n, lastTerm: term, lastIndex });
 
+/** Creates a file-backed register (a compare-and-swap value) that holds a witness's record. */
 async function createFileRegister(
   disk: Disk,
   directory: string,
@@ -87,6 +89,7 @@ describe("A witness's record on a disk", () => {
   });
 
   test("survives a flipped bit in one copy, but not in both", async () => {
+    // The file holds two copies of the record, of 65 bytes each.
     for (let byte = 0; byte < 65; byte++)
       for (const copyOffset of [0, secondCopyOffset]) {
         const disk = new SimulatedDisk({ random: new SeededRandom(byte) });
@@ -96,7 +99,7 @@ describe("A witness's record on a disk", () => {
         expect(repaired.record).toEqual(recordAt(3, 30));
         expect(repaired.repaired).toBe(true);
         await repaired.close();
-        // The repair makes it safe to corrupt the other copy.
+        // Opening the file repaired the damaged copy, so the record now survives damage to the other copy.
         disk.flipBit(witnessFilePath("/w"), secondCopyOffset - copyOffset + byte, byte % 8);
         expect((await WitnessFile.open(disk, "/w")).record).toEqual(recordAt(3, 30));
         for (const offset of [0, secondCopyOffset]) disk.flipBit(witnessFilePath("/w"), offset + byte, byte % 8);

@@ -5,8 +5,9 @@ import { crc32 } from "../checksum.ts";
 import { StoreError } from "../store.ts";
 
 /*
- * The file holds two copies of the record in separate blocks, which are overwritten in place. Nothing is allocated or
- * renamed, so an update takes two small writes and one fdatasync.
+ * This file stores the record (the Raft state) of a witness, which is a voter without data. It holds two copies in
+ * separate blocks, which are overwritten in place. Nothing is allocated or renamed, so an update takes two small writes
+ * and one fdatasync.
  *
  *   0     u32  magic
  *   4     u8   format version
@@ -30,7 +31,7 @@ const copyBytes = 65;
 export const secondCopyOffset = 4096;
 const witnessFileBytes = 2 * secondCopyOffset;
 
-/** Identifies the witness (a voter without data) to which a record belongs. A record is a witness's Raft state. */
+/** Identifies the witness to which a record belongs. */
 export interface WitnessIdentity {
   readonly clusterId: bigint;
   readonly memberId: bigint;

@@ -1,6 +1,9 @@
 import { emptyWitnessRecord, type WitnessRecord, type WitnessRegister } from "../../raft/raft.ts";
 
-/** An in-memory compare-and-swap register that all members of a test share. */
+/**
+ * An in-memory compare-and-swap register that holds the Raft state of a witness (a voter without data). All members of
+ * a test cluster share it.
+ */
 export class MemoryRegister implements WitnessRegister<number> {
   record: WitnessRecord = emptyWitnessRecord;
   #version = 0;

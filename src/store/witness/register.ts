@@ -6,9 +6,9 @@ import type { NewMember } from "../cluster.ts";
 /**
  * Processes a Raft message on behalf of a register-backed witness, and returns the reply.
  *
- * A witness is a voter without data. A register-backed witness has no process: its state is a compare-and-swap value
- * (the register) in external storage, which starts empty. Each data member runs the witness's logic itself, on that
- * register.
+ * A witness is a voter without data. A register-backed witness has no process. Its state is stored in a register: an
+ * initially empty compare-and-swap value in external storage. Instead of sending the witness a message, a member runs
+ * the witness's Raft logic locally against that register.
  */
 export type WitnessRegisters = (message: Message) => Promise<Message | undefined>;
 

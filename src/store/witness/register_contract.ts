@@ -11,8 +11,8 @@ export interface RegisterUnderTest<Version> {
 }
 
 /**
- * Defines the tests that every register must pass. A register is a compare-and-swap value that stores the Raft state
- * (the record) of a witness, which is a voter without data.
+ * Defines the tests that every witness register must pass. A witness is a Raft voter without data, and its Raft state
+ * is called its record. A register stores that record, and updates it by compare-and-swap.
  */
 export function witnessRegisterContract<Version>(name: string, open: () => Promise<RegisterUnderTest<Version>>): void {
   describe(name, () => {
@@ -41,7 +41,8 @@ export function witnessRegisterContract<Version>(name: string, open: () => Promi
       const { version } = await register.read();
       expect(await register.swap(version, record(1, 1))).toBe(true);
       expect(await register.swap(version, record(2, 2))).toBe(false);
-      // The swap compares versions, so it fails even if the record returns to an earlier value.
+      // A swap compares versions, not contents. A stale version is still rejected after the record is reset to its
+      // initial value.
       const second = await register.read();
       expect(await register.swap(second.version, emptyWitnessRecord)).toBe(true);
       expect(await register.swap(second.version, record(9, 9))).toBe(false);

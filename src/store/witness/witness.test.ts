@@ -16,6 +16,10 @@ interface ClusterWithWitness {
   readonly cluster: StoreCluster;
   readonly leader: StoreMachine;
   readonly follower: StoreMachine;
+  /**
+   * The host of the witness, a member that votes but stores no data. `witness.witness` is the running witness, and its
+   * `record` is its durable Raft state.
+   */
   readonly witness: WitnessMachine;
 }
 
@@ -140,8 +144,8 @@ describe("two data members and a witness", () => {
     const restarting = witness.start();
     restarting.catch(() => undefined);
     await cluster.clock.advance(20_000);
-    // The leader cannot replace the witness without the follower, because the witness's earlier votes and
-    // acknowledgements are unknown.
+    // The witness cannot rejoin while the follower is down. Its new ID needs a quorum, and the witness cannot count
+    // towards that quorum because it has forgotten its earlier votes and acknowledgements.
     expect(witness.isUp).toBe(false);
     await cluster.wait(follower.start());
     await cluster.wait(restarting);
@@ -188,6 +192,7 @@ describe("two data members and a witness", () => {
     const members = leader.store.members();
     await cluster.until(() => witness.witness.members().length === 4);
     for (const machine of [leader, follower, witness]) machine.kill();
+    // The newcomer cannot catch up while both data members are down, so the member list in its store stays empty.
     await cluster.wait(newcomer.start({ clusterId, memberId, members }));
     await cluster.wait(witness.start());
     await cluster.until(() => newcomer.store.connections().some(({ connected }) => connected));
@@ -280,6 +285,7 @@ describe("two data members and a register-backed witness", () => {
   test("the cluster survives the loss of either member", async () => {
     for (let seed = 1; seed <= 10; seed++) {
       cluster = await createCluster(2, seed, { requestTimeoutMs: 5000 });
+      // This witness has no process. Its Raft state is a register, a compare-and-swap value that both members access.
       await cluster.addRegisterWitness();
       await cluster.clock.advance(5000);
       const [leader, other] = [cluster.leader(), cluster.followers()[0]];

@@ -28,7 +28,7 @@ export interface WitnessOptions {
   readonly cluster: ClusterOptions;
   /** The member ID and member list with which a new witness joins the cluster. */
   readonly slot?: MemberSlot;
-  /** Serves `ClusterStore.callWitness`. Only voting servers can call it. */
+  /** Handles the requests that servers send with `ClusterStore.callWitness`. Only voting servers may send them. */
   readonly onCall?: (request: Uint8Array) => Promise<Uint8Array>;
   /** Called when the witness stops permanently. The process should restart. */
   readonly onFailure?: (error: Error) => void;
@@ -45,8 +45,8 @@ export interface Witness {
   members(): readonly Member[];
   connections(): readonly MemberConnection[];
   /**
-   * Whether the other members reject this witness's connections, which means that it was removed (cluster.ts). If a
-   * running witness is notified of its removal, it stops with `WitnessRemoved` instead.
+   * Whether the other members reject this witness's connections. This is how a witness that missed its removal finds
+   * out about it (cluster.ts). A witness that is notified of its removal stops with `WitnessRemoved` instead.
    */
   wasRemoved(): boolean;
   /** Always returns false, because a witness has no log in which its removal could be applied. */
@@ -63,8 +63,8 @@ const maxQueuedMessages = 256;
 const callTimeoutMs = 2000;
 const retryMs = 1000;
 /**
- * How long peers must keep addressing this witness by a different ID before it rejoins the cluster. This is longer than
- * any message can be in flight.
+ * The witness rejoins the cluster if, for this long, it receives only messages that are addressed to another member ID.
+ * The timeout is longer than any message can be in flight.
  */
 const foreignIdTimeoutMs = 8000;
 
@@ -74,9 +74,10 @@ export async function containsWitness(disk: Disk, directory: string): Promise<bo
 }
 
 /**
- * Starts a witness: a member that votes but stores no data. If its record (its durable Raft state) is lost, it first
- * requests a new ID. Throws InvalidArgument if the directory has no witness and `options.slot` is absent, or if the
- * witness's key no longer belongs to a member.
+ * Starts a witness: a member that votes but stores no data. A witness that has lost its record (its durable Raft state)
+ * first requests a new member ID. Throws InvalidArgument in two cases:
+ * - The directory has no witness, and `options.slot` is absent.
+ * - The witness's key no longer belongs to a member.
  */
 export async function startWitness(options: WitnessOptions): Promise<Witness> {
   const { disk, directory, slot, log, cluster } = options;
@@ -133,7 +134,9 @@ class WitnessProcess implements Witness {
   #saving: Promise<void> = Promise.resolve();
   /** Set while the witness is reporting a changed address or name. */
   #reporting: Promise<void> | undefined;
-  /** The time at which peers started to address this witness only by a different ID. */
+  /**
+   * Since when all incoming messages have been addressed to another member ID. Undefined if the last ID was correct.
+   */
   #foreignIdSinceMs: number | undefined;
   /** Whether the leader has rejected the name that this process was started with. */
   #isNameRejected = false;
@@ -149,6 +152,7 @@ class WitnessProcess implements Witness {
       throw error;
     }
     const { term, lastIndex } = file.record;
+    // The log field `mark` is the index of the last entry that the witness acknowledged.
     options.log.info("the witness is running", { member: witness.memberId.toString(16), term, mark: lastIndex });
     return witness;
   }
@@ -174,6 +178,7 @@ class WitnessProcess implements Witness {
         call: async (from, call) => {
           const { onCall } = this.#options;
           const isServer = this.#members.some(({ publicKey, role }) => publicKey === from && role === "voter");
+          // An "opaque" call carries bytes that the store passes on without interpreting them.
           if (call.type === "opaque" && isServer && onCall) return { type: "opaque", bytes: await onCall(call.bytes) };
           throw new StoreError("Unavailable", "A witness holds no data: use another member");
         },
@@ -274,8 +279,9 @@ class WitnessProcess implements Witness {
     const ownMember = members.find(({ id }) => id === this.memberId);
     const { publicKey } = this.#options.cluster;
     if (ownMember === undefined) {
-      // If this witness's key is listed under another ID, the list may be older than the current ID, so ignore it. If
-      // the witness really was replaced, `#onForeignId` detects that.
+      // Stop only if the list lacks this witness's key as well as its ID. A list that has the key under another ID may
+      // date from before the witness rejoined, so it is ignored. If the witness really was replaced, `#onWrongId`
+      // detects that.
       if (!members.some((member) => member.publicKey === publicKey)) this.#stopAsRemoved();
       return;
     }

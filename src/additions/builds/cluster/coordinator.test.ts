@@ -1,4 +1,4 @@
-/** Runs the server's part of builds against nodes that return an image at once. */
+/** Tests the build coordinator, which runs on a server, against fake nodes whose builds finish immediately. */
 
 import { beforeEach, expect, spyOn, test } from "bun:test";
 import { Client } from "../../../client/client.ts";
@@ -37,7 +37,7 @@ beforeEach(() => {
 });
 
 const imageOf = (version: number) => builtImageName("shop", "web", String(version).padStart(32, "0"));
-/** Builds of this and higher versions fail after the node has stored their image. */
+/** A build of this version or a higher version fails after the node has stored the image. */
 const failingVersion = 99;
 const idOf = (image: string) => `sha256:${image.slice(-32).repeat(2)}`;
 
@@ -80,7 +80,10 @@ async function addNode(name: string, { labels = {}, spec = {}, run, ...status }:
   }));
 }
 
-/** Nodes whose names start with "server" are servers. */
+/**
+ * Builds `imageOf(version)`. The version is passed to the fake node as the Dockerfile's text. Nodes whose names start
+ * with "server" count as servers.
+ */
 async function build(version = 1, { removesOld = true } = {}): Promise<Outcome> {
   const serverNames = () => [...images.keys()].filter((name) => name.startsWith("server"));
   const options = {

@@ -21,7 +21,7 @@ import { readRegistryLogins } from "./registry_logins.ts";
 import { type BuildName, pruneImages, recordImage, recordLeftover } from "./retention.ts";
 
 export interface CoordinatorOptions {
-  /** A client with the server's own rights. */
+  /** A client with the server's own permissions. */
   readonly client: Client;
   readonly caller: NodeCaller;
   readonly nodeName: string;
@@ -70,6 +70,7 @@ export async function coordinateBuild(options: CoordinatorOptions, run: BuildRun
 
 const namesOf = (nodes: readonly Observed<Node>[]) => nodes.map(({ metadata }) => metadata.name);
 
+/** Queries each ready node for its build capacity. The same call cancels the builds that this build supersedes. */
 async function prepareNodes(
   { caller }: CoordinatorOptions,
   { job, signal }: BuildRun,
@@ -163,7 +164,10 @@ async function copyToServers(
   send({ type: "warning", message: `only ${from} can run the image, because no server runs pods of its architecture` });
 }
 
-/** Removes the old, unused images of a build's name. It may read all workloads, so no client should wait for it. */
+/**
+ * Removes the old, unused images of one repository. Do not make a client wait for this, because it may list all
+ * workloads.
+ */
 export async function removeOldImages({ client, caller }: CoordinatorOptions, build: BuildName): Promise<void> {
   /** Removes the images from the nodes. Returns the ones that no node has any more. */
   const remove = async (images: readonly string[], keptIds: readonly string[]) => {
@@ -176,7 +180,7 @@ export async function removeOldImages({ client, caller }: CoordinatorOptions, bu
       { timeoutMs: removeTimeoutMs },
     );
     const results = (await Array.fromAsync(calls)).flatMap((outcome) => (outcome.ok ? [outcome.result] : []));
-    // If a node did not respond, the images stay in the record, and the next build tries again.
+    // If a node did not respond, report no image as removed, so that the removal is retried after the next build.
     if (results.length < nodes.length) return [];
     return images.filter((name) => !results.some(({ inUse }) => inUse.includes(name)));
   };

@@ -9,13 +9,16 @@ import { hostReportOf } from "../../wherry_api/node/host_report.ts";
 export interface ClusterAddresses {
   /** The pod and Service CIDRs. */
   readonly networks: readonly string[];
-  /** The servers' API addresses, which include servers that have no Node. */
+  /** The API addresses of all servers, including servers that have no Node object. */
   readonly apiAddresses: readonly string[];
   readonly nodes: readonly Observed<Node>[];
   readonly services: readonly Observed<Service>[];
 }
 
-/** Omits IPv6 addresses, because a builder rejects all IPv6 traffic. */
+/**
+ * Returns the IPv4 addresses and CIDRs to block. IPv6 is omitted, because the build container's firewall rejects all
+ * IPv6 traffic.
+ */
 export function deniedAddresses({ networks, apiAddresses, nodes, services }: ClusterAddresses): string[] {
   const addresses = [
     ...apiAddresses,

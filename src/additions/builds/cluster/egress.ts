@@ -1,4 +1,7 @@
-/** Applies a namespace's NetworkPolicies to its builds, as to a pod without labels. Pure. */
+/**
+ * Converts a namespace's NetworkPolicies to egress rules for its builds. A build is treated as a pod without labels.
+ * Pure.
+ */
 import { matchesSelector } from "../../../kinds/meta/label_selector.ts";
 import type { NetworkPolicy } from "../../../kinds/networking/network_policy.ts";
 import type { DeepReadonly } from "../../../kinds/schema.ts";
@@ -7,7 +10,10 @@ import { type PolicyInputs, restricts, rulesOf } from "../../../policy/policy_pl
 import { type PolicyRule, type RuleSets, ruleText } from "../../../policy/rule_text.ts";
 import type { EgressPolicy } from "../operations.ts";
 
-/** Never called, because `withoutPods` removes everything that needs an nftables set. */
+/**
+ * Stubs for `ruleText`. They are never called, because `withoutPodTargets` removes everything that needs an nftables
+ * set.
+ */
 const noSets: RuleSets = { pods: () => "", namedPort: () => "" };
 
 /** Returns undefined if no policy restricts the egress of a pod without labels. */
@@ -28,7 +34,10 @@ export function egressPolicyOf(
   };
 }
 
-/** Removes selectors and named ports, which match only pods. Drops the rule if that empties one of its lists. */
+/**
+ * Removes the rule's selectors and named ports, because they match only pods, which a build cannot reach. Drops the
+ * rule if this removes all of its peers or all of its ports, because an empty list would match everything.
+ */
 function withoutPods(rule: PolicyRule): PolicyRule[] {
   const peers = rule.peers.filter(({ ipBlock }) => ipBlock !== undefined);
   const ports = rule.ports.filter(({ port }) => typeof port !== "string");

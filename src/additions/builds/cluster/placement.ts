@@ -6,8 +6,8 @@ import type { BuildStatus } from "../operations.ts";
 import { buildFailed } from "../protocol.ts";
 
 /**
- * If any node has this label, builds run only on the labelled nodes. A node cannot set a label with this prefix on
- * itself.
+ * If any node has this label, builds run only on the labelled nodes. A node cannot make itself a build node, because
+ * nodes may not set their own `node-role.kubernetes.io/` labels.
  */
 export const buildNodeLabel = "node-role.kubernetes.io/build";
 
@@ -27,13 +27,14 @@ const isBuildNode = ({ metadata }: Observed<Node>) => metadata.labels?.[buildNod
 function problemOf({ node, status }: Candidate): string | undefined {
   if (!isReady(node)) return "it is not ready";
   if (node.spec.unschedulable) return "it is cordoned";
-  // A taint on a labelled node is meant to reserve the node for builds.
+  // Ignore taints on a node with `buildNodeLabel`, because they are there to reserve the node for builds.
   const taint = isBuildNode(node) ? undefined : node.spec.taints?.find(({ effect }) => effect !== "PreferNoSchedule");
   return taint === undefined ? status.problem : `it has the taint ${taint.key}`;
 }
 
 /**
- * Always false for a node that is building, because its build frees memory and disk space before the next one starts.
+ * Whether the node has too little memory or disk space to start a build. (A node with a full disk reports 0 free
+ * memory.) Always false for a busy node, because its current build frees those resources before the next build starts.
  */
 const lacksResources = ({ status }: Candidate) => status.builds === 0 && status.freeMemoryBytes < minMemoryBytes;
 

@@ -9,7 +9,10 @@ import { dockerConfigOf } from "../node/docker_config.ts";
 import { BuildSpec } from "../protocol.ts";
 import { readRegistryLogins } from "./registry_logins.ts";
 
-/** Returns the user name for each key of the builder's Docker config. `users` has those of the pull Secret. */
+/**
+ * Returns the user name that a build would use for each registry. `users` is the content of the pull Secret, as a map
+ * from registry to user name.
+ */
 async function usersOfBuild(users: Record<string, string>, dockerfile: string, namespace = "shop") {
   const client = new Client(new FakeApi(new VirtualClock(), new SeededRandom(1)));
   for (const [name, entries] of Object.entries({ listed: users, unlisted: { "other.example": "other" } })) {

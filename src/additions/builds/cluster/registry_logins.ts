@@ -9,15 +9,16 @@ import type { RegistryLogin } from "../operations.ts";
 import type { BuildSpec } from "../protocol.ts";
 
 /**
- * Bounds the work for a large Dockerfile or Secret, because each repository is compared with each of the Secrets'
- * registry entries.
+ * Limits the work that a large Dockerfile or Secret can cause. Each repository is compared with every registry entry in
+ * the Secrets.
  */
 const maxRepositories = 64;
 
 /**
- * Returns logins from the imagePullSecrets of the namespace's default ServiceAccount. BuildKit takes one login for each
- * registry, so this is the login that a pod would try first for the first image that the build mentions there. The
- * Secrets' other registries are included too, because a Dockerfile can compute an image's name.
+ * Returns registry logins from the imagePullSecrets of the namespace's default ServiceAccount. BuildKit accepts only
+ * one login per registry. The build's first image from a registry decides which login is used, by the same matching
+ * rules as for a pod. Registries that the build does not mention get a login too, because a Dockerfile can compute an
+ * image's name.
  */
 export async function readRegistryLogins(client: Client, namespace: string, spec: BuildSpec): Promise<RegistryLogin[]> {
   const account = await findObject(client, serviceAccountKind, namespace, "default");

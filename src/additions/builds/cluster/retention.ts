@@ -1,4 +1,6 @@
-/** Records each built image, and removes the old images that nothing refers to. */
+/**
+ * Tracks each namespace's built images in a ConfigMap (the "record"), and removes old images that nothing refers to.
+ */
 
 import type { Client } from "../../../client/client.ts";
 import { retryOnConflict } from "../../../client/retry_on_conflict.ts";
@@ -18,12 +20,15 @@ import { isNotFound } from "../../../kinds/meta/status_error.ts";
 import { keptImagesConfigMap, keptImagesKey } from "../../wherry_api/deploy/kept_images.ts";
 import { builtImageName, builtImagesIn } from "../image_name.ts";
 
-/** How many of the newest images are kept for each name, even if nothing refers to them. */
+/** How many of the newest images are kept for each repository, even if nothing refers to them. */
 const keptImageCount = 6;
 
 export interface RetentionOptions {
   readonly client: Client;
-  /** Removes the images from the nodes, except those with one of `keptIds`. Returns the images that no node has. */
+  /**
+   * Removes the images from the nodes, except those with one of `keptIds`. Returns the images that are now gone from
+   * every node.
+   */
   remove(images: readonly string[], keptIds: readonly string[]): Promise<readonly string[]>;
 }
 
@@ -36,19 +41,19 @@ export interface RecordedBuild extends BuildName {
   readonly image: string;
 }
 
-/** Records the image of a successful build as the newest of its name. */
+/** Records the image of a successful build as the newest image in its repository. */
 export async function recordImage(client: Client, build: RecordedBuild): Promise<void> {
   await updateRecord(client, build, (images) => [...images.filter((image) => image !== build.image), build.image]);
 }
 
 const oldImagesOf = (recorded: readonly string[]) => recorded.slice(0, -keptImageCount);
 
-/** Removes the old images of one name that nothing refers to. */
+/** Removes the repository's old, unused images. */
 export async function pruneImages({ client, remove }: RetentionOptions, build: BuildName): Promise<void> {
   const old = oldImagesOf((await readRecord(client, build)).images);
   const { unused, referencedIds } = await findUnused(client, build.namespace, old);
   if (unused.length === 0) return;
-  // Another build may have produced one of these images again during the search.
+  // Read the record again, because a concurrent build may have reproduced an old image and made it the newest.
   const stillOld = oldImagesOf((await readRecord(client, build)).images).filter((image) => unused.includes(image));
   const removed = await remove(stillOld, referencedIds);
   if (removed.length > 0)
@@ -58,7 +63,10 @@ export async function pruneImages({ client, remove }: RetentionOptions, build: B
     ]);
 }
 
-/** Records the image of a failed build as the oldest, so that it displaces no image of a successful build. */
+/**
+ * Records the image of a failed build as the oldest image, so that it never pushes a successful build out of the newest
+ * `keptImageCount`.
+ */
 export async function recordLeftover(client: Client, build: RecordedBuild): Promise<void> {
   await updateRecord(client, build, (images) =>
     images.includes(build.image) ? [...images] : [build.image, ...images],
@@ -66,8 +74,8 @@ export async function recordLeftover(client: Client, build: RecordedBuild): Prom
 }
 
 /**
- * Whether an image that was built earlier may have been removed. This is true for an old, unused image even if it is
- * recorded, because it stays in the record until the last node has removed it.
+ * Whether a previously built image may already be gone. True if the record no longer lists the image. Also true if the
+ * image is listed but is old and unused, because some nodes may already have removed it.
  */
 export async function isRemovedImage(client: Client, build: RecordedBuild): Promise<boolean> {
   const { images } = await readRecord(client, build);
@@ -81,7 +89,7 @@ const findConfigMap = (client: Client, metadata: { readonly namespace: string; r
   });
 
 /**
- * Reads the recorded images for one image name, which are ordered from oldest to newest. The record is a ConfigMap in
+ * Reads the repository's recorded images, oldest first. The record is a ConfigMap in
  * kube-system, so that the namespace's users cannot influence which images are removed. It stores only the tags.
  */
 async function readRecord(client: Client, { namespace, name }: BuildName) {
@@ -107,11 +115,17 @@ async function updateRecord(
 
 interface Usage {
   readonly unused: readonly string[];
-  /** Image IDs and digests. A rollback may use one in place of a name, and only a node can resolve it. */
+  /**
+   * The image IDs and digests that objects refer to. A rollback may refer to an image by ID instead of by name, and
+   * only a node can tell which image an ID belongs to.
+   */
   readonly referencedIds: readonly string[];
 }
 
-/** Returns those of `images` that no workload, release or ConfigMap mentions, and no Secret in `namespace`. */
+/**
+ * Finds out which of `images` are unused. An image is in use if it appears in any workload or ConfigMap, or in a Secret
+ * in `namespace`.
+ */
 async function findUnused(client: Client, namespace: string, images: readonly string[]): Promise<Usage> {
   const [unused, ids] = [new Set(images), new Set<string>()];
   const scan = (text: string) => {
@@ -119,8 +133,8 @@ async function findUnused(client: Client, namespace: string, images: readonly st
     for (const [, id = ""] of text.matchAll(/"image":"(?:[^"@]*@)?(sha256:[0-9a-f]{64})"/g)) ids.add(id);
   };
   const lists = [
-    // ConfigMaps hold the lists of releases. The list of images that the leader publishes from them is not enough,
-    // because it lags behind the releases and has a size limit.
+    // Scan all ConfigMaps, because they hold the apps' release histories. `keptImagesConfigMap` also lists the images
+    // of releases, but it is updated with a delay and has a size limit.
     () => client.listAll(configMapKind),
     () => client.listAll(deploymentKind),
     () => client.listAll(replicaSetKind),

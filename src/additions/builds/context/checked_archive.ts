@@ -12,9 +12,11 @@ const maxTotalPathLength = 30_000_000;
 const maxModifiedAt = 8 ** 11 - 1;
 
 /**
- * Yields the rewritten archive. Throws BuildFailed unless each entry has a unique path, and is either one of the
- * `roots` directories or directly inside an earlier directory. This ensures that no entry is written through a symbolic
- * link. Links may point anywhere, because BuildKit resolves them inside the context.
+ * Yields the rewritten archive. Throws BuildFailed if an entry breaks one of these rules:
+ * - Its path must be unique.
+ * - It must be one of the `roots`, or its parent must appear earlier in the archive as a directory.
+ * The rules ensure that no entry is written through a symbolic link. Links may point anywhere, because BuildKit
+ * resolves them inside the context.
  */
 export async function* checkedArchive(
   archive: AsyncIterable<Uint8Array>,

@@ -2,10 +2,14 @@
 import { posix } from "node:path";
 import { buildFailed } from "../protocol.ts";
 
-/** A wildcard, or a test for one character. "**\/" matches any number of directories, and a final "**" any text. */
+/**
+ * One element of a pattern: a wildcard, or a function that tests one character. A double star followed by a slash
+ * matches any number of directories. A double star at the end of the pattern matches any text.
+ */
 type Token = "*" | "**" | "**/" | ((character: string) => boolean);
 
 interface Pattern {
+  /** True if the pattern starts with "!", which re-includes the matching paths. */
   readonly isException: boolean;
   readonly text: string;
   readonly tokens: readonly Token[];
@@ -23,7 +27,10 @@ export class IgnoreRules {
       .map((line) => parsePattern(line.trim()));
   }
 
-  /** The last pattern that matches the path or one of its parent directories decides. */
+  /**
+   * Whether the path is ignored. A pattern applies if it matches the path or a parent directory. If several patterns
+   * apply, the last one wins.
+   */
   excludes(path: string): boolean {
     return this.#patterns.findLast(({ tokens }) => matchesPathOrParent(tokens, path))?.isException === false;
   }
@@ -70,7 +77,7 @@ function parsePattern(line: string): Pattern {
 
 /**
  * Matches by tracking every position in the path that the tokens can reach. A regular expression is not used, because
- * it takes exponential time for some patterns, and servers match untrusted patterns from Git repositories.
+ * it takes exponential time for some patterns, and patterns can come from untrusted Git repositories.
  */
 function matchesPathOrParent(tokens: readonly Token[], path: string): boolean {
   const characters = [...path];

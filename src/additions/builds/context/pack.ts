@@ -21,7 +21,9 @@ export interface ContextFiles {
 export interface PackedContext {
   readonly sizeBytes: number;
   readonly fileCount: number;
-  /** Reads the files. Throws BuildFailed if a file's size has changed since it was listed. */
+  /**
+   * Reads the files and streams the tar archive. Throws BuildFailed if a file's size has changed since it was listed.
+   */
   archive(): AsyncIterable<Uint8Array>;
 }
 

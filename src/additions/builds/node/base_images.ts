@@ -1,4 +1,4 @@
-/** Selects the node's images that are copied into a builder. Pure. */
+/** Finds the base images that a build may need, so that the node can copy them into the builder container. Pure. */
 import { normalizedTag } from "../../../node/images/exchange.ts";
 import { builtImagePrefix } from "../image_name.ts";
 import type { BuildSpec } from "../protocol.ts";
@@ -29,7 +29,7 @@ function globalArguments(dockerfile: string, args: BuildSpec["args"]): Map<strin
   return variables;
 }
 
-/** Returns the words that may be image references. This is a text search, not a parser, so it can miss one. */
+/** Returns the words that may be image references. This is a text search, not a parser, so it can miss a reference. */
 export function imageMentions({ dockerfile, args, contexts }: BuildSpec): string[] {
   const text = dockerfile.replace(/^\uFEFF/, "");
   const variables = globalArguments(text, args);
@@ -42,8 +42,8 @@ export function imageMentions({ dockerfile, args, contexts }: BuildSpec): string
 }
 
 /**
- * Returns the names that the build may use as images, except for other namespaces' builds. If a name is missing,
- * BuildKit pulls that image from its registry.
+ * Returns the normalized names of the images to copy into the builder. Images that were built in other namespaces are
+ * excluded. If this list misses a base image, BuildKit pulls that image from its registry.
  */
 export function mentionedImages(spec: BuildSpec, namespace: string): string[] {
   const names = imageMentions(spec).flatMap((word) => normalizedTag(word) ?? []);

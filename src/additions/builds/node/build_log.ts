@@ -26,7 +26,8 @@ export class BuildLog {
   write(bytes: Uint8Array): void {
     const text = this.#partialLine + this.#decoder.decode(bytes, { stream: true });
     const end = text.lastIndexOf("\n") + 1;
-    // Keep enough of a long line to recognize a secret that starts in the part that is shown.
+    // Long lines are cut at `maxLineLength`. Buffer a little more than that, so that a secret that spans the cut is
+    // still masked.
     this.#partialLine = text.slice(end, end + maxLineLength + this.#masker.maxLength);
     if (end > 0) this.#append(text.slice(0, end));
   }

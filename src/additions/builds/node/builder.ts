@@ -1,4 +1,7 @@
-/** The interface to a node's builder container. See "The builder" in ../DESIGN.md. */
+/**
+ * The interface to a node's builder: a temporary container that runs one build with its own Docker daemon. See "The
+ * builder" in ../DESIGN.md.
+ */
 import type { EgressPolicy, RegistryLogin } from "../operations.ts";
 import type { BuildSpec, BuiltImage } from "../protocol.ts";
 
@@ -13,7 +16,10 @@ export interface BuilderSettings {
   /** An existing directory that holds the daemon's data between builds. */
   readonly cacheDirectory: string;
   readonly memoryBytes: number;
-  /** The IPv4 addresses and CIDRs that the builder must not reach, besides the host and its other containers. */
+  /**
+   * The IPv4 addresses and CIDRs that the builder must not reach. The host and its other containers are always blocked
+   * too.
+   */
   readonly deniedAddresses: readonly string[];
   readonly egress: EgressPolicy | undefined;
   readonly registryLogins: readonly RegistryLogin[];
@@ -22,7 +28,7 @@ export interface BuilderSettings {
 /** `digest` identifies the image's layers and settings. */
 export type BuildResult = Omit<BuiltImage, "image"> & { readonly digest: string };
 
-/** After `remove`, all running and later calls fail. */
+/** A running builder container. Once `remove` is called, pending calls and new calls fail. */
 export interface Builder {
   /** Unpacks a context archive, which the caller must have checked. */
   unpack(archive: AsyncIterable<Uint8Array>): Promise<void>;
@@ -38,7 +44,10 @@ export interface Builder {
   build(spec: BuildSpec, onOutput: (bytes: Uint8Array) => void): Promise<BuildResult | undefined>;
   /** Exports the image of the last `build`. The caller must verify the archive. */
   saveResult(): Promise<AsyncIterable<Uint8Array>>;
-  /** Deletes the result, the copies of the context, and the least recently used cache entries above `keepBytes`. */
+  /**
+   * Deletes the built image and the cached copies of the context. Then shrinks the cache to `keepBytes` by deleting the
+   * least recently used entries.
+   */
   prune(keepBytes: number): Promise<void>;
   /** Whether the kernel has killed one of the builder's processes for lack of memory. */
   wasOomKilled(): Promise<boolean>;

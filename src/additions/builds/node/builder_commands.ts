@@ -1,4 +1,7 @@
-/** The commands and files inside a builder. Pure. */
+/**
+ * The commands and files inside a builder, the temporary container that runs one build with its own Docker daemon.
+ * Pure.
+ */
 import { tarEnd, tarHeader, tarPadding } from "../../../lib/tar.ts";
 import type { EgressPolicy, RegistryLogin } from "../operations.ts";
 import { type BuildSpec, contextDirectory } from "../protocol.ts";
@@ -10,16 +13,17 @@ export const contextsRoot = "/contexts";
 /** The directory of the Dockerfile, the secrets and the registry logins. It is on a tmpfs. */
 export const inputsRoot = "/run/inputs";
 /**
- * The directory of buildx's settings. buildx also stores a random ID there, which identifies its contexts in BuildKit's
- * cache. The ID is new in each builder, so BuildKit never compares a file with an earlier copy by size and mtime.
+ * The directory of buildx's settings. buildx also stores a random ID there, under which BuildKit caches the build
+ * context. Each builder gets a new ID, so BuildKit always reads the whole context. Otherwise it could miss a changed
+ * file that has the same size and mtime as its cached copy.
  */
 export const dockerConfigDirectory = `${inputsRoot}/docker`;
 /** The name of the built image inside the builder. */
 export const resultTag = "wherry.invalid/result:build";
 
 /**
- * The network of the build's steps. It is link-local, so that it cannot overlap the address of a host that a build
- * needs.
+ * The network in which the Dockerfile's RUN steps execute. It uses a link-local range, so that it cannot overlap an
+ * address that the build connects to.
  */
 const stepNetwork = { cidr: "169.254.200.0/24", gateway: "169.254.200.1/24" };
 
@@ -80,7 +84,10 @@ exec 3<&0
 wait "$daemon"
 `;
 
-/** Unpacks the archive on standard input into `directory`. Further arguments are a command to run afterwards. */
+/**
+ * Returns a command that unpacks a tar archive from standard input into `directory`. To run a second command after
+ * unpacking, append that command to the returned array.
+ */
 export const unpackCommand = (directory: string): string[] => [
   ...["sh", "-c", 'mkdir -p "$0" && tar --extract --numeric-owner --warning=no-timestamp -f - -C "$0" && exec "$@"'],
   directory,

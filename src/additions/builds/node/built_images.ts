@@ -1,4 +1,4 @@
-/** Serves, copies and removes the built images of this node. The names of all other images are rejected. */
+/** Serves, copies and removes Wherry-built images on this node. Requests for any other image are rejected. */
 import { badRequest } from "../../../kinds/meta/status_error.ts";
 import { verifiedArchive } from "../../../lib/images/archive.ts";
 import type { ContainerRuntime } from "../../../node/container/runtime.ts";
@@ -10,14 +10,14 @@ import type { BuildFailed } from "../protocol.ts";
 
 type Runtime = Pick<ContainerRuntime, "imageStatus" | "saveImage" | "loadImage" | "removeImage">;
 
-/** Returns a failure if the node has no room for `pendingBytes` more of images. */
+/** Returns a failure if the node lacks the disk space for another `pendingBytes` of image data. */
 type DiskCheck = (pendingBytes: number) => Promise<BuildFailed | undefined>;
 
 const diskCheckIntervalBytes = 16 * 1024 ** 2;
 
 /**
- * Throws if the archive does not fit. Docker stores the complete archive before it unpacks the layers, so the bytes
- * that have arrived need their space a second time.
+ * Passes the archive through, and throws if disk space runs low. Docker stores the complete archive before it unpacks
+ * the layers. Each check therefore requires enough free space to unpack all bytes received so far.
  */
 async function* withinDisk(archive: AsyncIterable<Uint8Array>, check: DiskCheck): AsyncGenerator<Uint8Array> {
   let [totalBytes, nextCheckBytes] = [0, 0];
@@ -51,8 +51,8 @@ export class BuiltImages {
   }
 
   /**
-   * Protects the image from `remove` until the node gets another image of the same name. A build can produce an old
-   * image again, just after a server has selected that image for removal.
+   * Protects the image from `remove` until the node gets another image in the same repository. This prevents a race: a
+   * build can reproduce an old image just after a server has selected that image for removal.
    */
   markLatest(image: string): void {
     this.#latest.set(repositoryOf(image), image);
@@ -64,7 +64,7 @@ export class BuiltImages {
 
   /**
    * Pulls the image from the node `from`. That node may be an agent, which is less trusted than a server, so the
-   * archive is not allowed to set any other tag.
+   * archive may set only the tag `image`.
    */
   async copy(image: string, from: string, signal: AbortSignal): Promise<void> {
     this.markLatest(requireBuiltImageName(image));
@@ -73,7 +73,10 @@ export class BuiltImages {
     await this.#runtime.loadImage(verifiedArchive(withinDisk(archive, this.#checkDisk), { rename: image }), signal);
   }
 
-  /** Returns the images that were not removed, because they are in use, are the latest, or have one of `keptIds`. */
+  /**
+   * Removes the images, and returns those that were kept. An image is kept if it is in use, is the latest in its
+   * repository, or has an ID in `keptIds`.
+   */
   async remove(images: readonly string[], keptIds: readonly string[]): Promise<string[]> {
     const inUse: string[] = [];
     for (const image of images) {

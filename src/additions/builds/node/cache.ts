@@ -16,7 +16,10 @@ export interface CacheUsage {
   readonly lastUsedMs: number;
 }
 
-/** Keeps the most recently used caches that fit within the limit together, and returns the names of the others. */
+/**
+ * Returns the names of the caches to delete so that the rest fit in `limitBytes`. Recently used caches are kept in
+ * preference to older ones.
+ */
 export function cachesToDelete(caches: readonly CacheUsage[], limitBytes: number): string[] {
   let freeBytes = limitBytes;
   return caches
@@ -51,6 +54,7 @@ export class BuildCaches {
   async delete(namespaceUid: string): Promise<void> {
     const { files, directory } = this.#options;
     await files.removeTree(`${directory}/${trashName}`);
+    // `deleteAll` and `trim` pass directory names, which can include a leftover trash directory.
     if (namespaceUid === trashName) return;
     await files.moveDirectory(`${directory}/${namespaceUid}`, `${directory}/${trashName}`);
     await files.removeTree(`${directory}/${trashName}`);

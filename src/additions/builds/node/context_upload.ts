@@ -36,7 +36,10 @@ export class ContextUpload {
     signal.addEventListener("abort", stop, { once: true });
   }
 
-  /** Waits until the reader takes the piece, so that at most two pieces are in memory. */
+  /**
+   * Hands a piece to `read`. Waits until the piece is taken, so that only this piece and the previous one are in
+   * memory.
+   */
   async write(piece: ContextPiece): Promise<void> {
     if (this.#signal.aborted || this.#isComplete) throw buildEndedError();
     if (this.#pending !== undefined) throw new StatusError(409, "Conflict", "send one piece of the context at a time");

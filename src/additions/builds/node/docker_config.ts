@@ -7,7 +7,8 @@ interface DockerConfig {
 
 const base64 = (text: string) => Buffer.from(text).toString("base64");
 /**
- * Docker rejects the entire config if a user name is empty, and a login with an identity token may have no user name.
+ * Returns the `auth` field, or "" if the login has no user name, which is possible with an identity token. Docker would
+ * reject the entire config if `auth` encoded an empty user name.
  */
 const authOf = ({ username, password }: RegistryLogin) => (username === "" ? "" : base64(`${username}:${password}`));
 const keyOf = ({ registry }: RegistryLogin) => (registry === "docker.io" ? "https://index.docker.io/v1/" : registry);

@@ -1,4 +1,4 @@
-/** Runs one build on this node, from starting its builder to loading the image into the node's Docker. */
+/** Runs one build on this node, from starting its builder container to loading the image into the node's Docker. */
 import { type Clock, sleep } from "../../../env/clock.ts";
 import { describeError, type Log } from "../../../env/log.ts";
 import { abortedWith } from "../../../lib/abort.ts";
@@ -44,7 +44,7 @@ export interface RunningBuild {
 /** How often the node's resources are checked and new log output is sent. */
 const watchIntervalMs = 250;
 
-/** Throws BuildFailed. The builder has been removed when the promise settles. */
+/** Runs the build, and throws BuildFailed if it fails. The builder is always removed before this function finishes. */
 export async function executeBuild(options: ExecuteOptions, build: RunningBuild): Promise<BuiltImage> {
   const { nodeName, settings, host, caches, clock } = options;
   const { job, stop } = build;
@@ -75,6 +75,7 @@ export async function executeBuild(options: ExecuteOptions, build: RunningBuild)
       buildLog.write(Buffer.from("The namespace's NetworkPolicies limit this build's connections and image pulls\n"));
     build.report({ type: "upload" });
     await builder.unpack(checkedArchive(build.upload.read(), uploadedDirectories(job)));
+    // If the builder's Docker daemon fails to start, assume that its cache is corrupt.
     isCacheUsable = false;
     await builder.ready();
     isCacheUsable = true;
@@ -85,7 +86,8 @@ export async function executeBuild(options: ExecuteOptions, build: RunningBuild)
     const buildError = isOom
       ? outOfMemoryError(nodeName, memory)
       : asFailure(nodeName, wasStopped ? stop.signal.reason : error);
-    // If the daemon failed to start, assume that its cache is corrupt, unless the daemon was stopped or OOM-killed.
+    // Always discard the cache if the disk is full. Otherwise keep it after a cancellation or an OOM kill, because
+    // neither indicates a corrupt cache.
     isCacheUsable = buildError.failure.reason !== "DiskFull" && (isCacheUsable || wasStopped || isOom);
     throw buildError;
   } finally {
@@ -165,9 +167,10 @@ async function buildAndStore(
 
 /** Copies a local image into the builder, if the node may share the image and the builder lacks that version. */
 async function copyBaseImage({ images, runtime }: ExecuteOptions, builder: Builder, name: string, signal: AbortSignal) {
-  // An earlier build may have run on another node.
+  // Fetch a missing Wherry-built base image, because it may have been built on another node.
   if (name.startsWith(builtImagePrefix) && (await runtime.imageStatus(name)) === undefined)
     await images.fetch(name, signal, () => {});
+  // `offer` describes the node's copy of the image, if it is shareable. `content` is the image's content digest.
   const offer = await images.offer(name);
   if (offer === undefined || (offer.content !== undefined && offer.content === (await builder.imageDigest(name))))
     return;

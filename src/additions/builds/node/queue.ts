@@ -9,7 +9,7 @@ import { asFailure, type ExecuteOptions, executeBuild, type RunningBuild } from 
 import { freeMemoryBytes, lowDiskError, lowMemoryError, minMemoryBytes, shortageOf } from "./resources.ts";
 
 const maxBuilds = 32;
-/** The limit for one namespace, so that it cannot fill the queue. */
+/** The maximum number of builds per namespace, so that one namespace cannot fill the queue. */
 const maxNamespaceBuilds = 12;
 
 export class BuildQueue {
@@ -27,8 +27,8 @@ export class BuildQueue {
   }
 
   /**
-   * Cancels the builds with this `key`, which the new build supersedes. Reports whether the node can take a build of
-   * this namespace.
+   * Called before a server chooses the node for a new build. Cancels the namespace's earlier builds with the same
+   * `key`, and reports whether this node can accept the new build.
    */
   async prepare(namespace: string, key: string | undefined): Promise<BuildStatus> {
     const { host, measure, nodeName } = this.#options;
@@ -55,7 +55,8 @@ export class BuildQueue {
     this.#builds.add(build);
     const result = this.#idle.then(() => this.#start(build));
     this.#idle = result.catch(() => undefined).then(() => this.#currentBuildDone);
-    // A build that is cancelled in the queue fails at once. A running build fails when its builder has been removed.
+    // If a waiting build is cancelled, fail at once. If a running build is cancelled, first wait until its builder
+    // container has been removed.
     const cancelled = aborted(stop.signal).then(() =>
       this.#running === build ? result : Promise.reject(stop.signal.reason),
     );

@@ -7,7 +7,10 @@ import { type BuildFailed, buildFailed } from "../protocol.ts";
 const mebibyte = 1024 ** 2;
 /** The least memory with which a builder can run small steps. */
 export const minMemoryBytes = 128 * mebibyte;
-/** A build stops this far above an eviction threshold, so that the node never reaches the threshold. */
+/**
+ * Safety margins. A build is stopped when the node comes this close to an eviction threshold, so that no pods are
+ * evicted.
+ */
 const memoryMarginBytes = 32 * mebibyte;
 const diskMarginBytes = 512 * mebibyte;
 const inodeMargin = 10_000;
@@ -44,7 +47,8 @@ export interface MemoryLimit {
  */
 export function memoryLimitOf(node: NodeResources, configuredBytes: number | undefined): MemoryLimit {
   const wanted = configuredBytes ?? node.memoryBytes / 2;
-  // Subtract the margin a second time, so that a build reaches its own limit before the node has to stop it.
+  // `freeMemoryBytes` has already subtracted the margin. Subtract it again, so that a build reaches its own limit
+  // before the node has to stop it.
   const free = Math.max(minMemoryBytes, freeMemoryBytes(node) - memoryMarginBytes);
   return { bytes: Math.floor(Math.min(wanted, free) / mebibyte) * mebibyte, isLowered: free < wanted };
 }

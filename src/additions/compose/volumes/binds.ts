@@ -16,8 +16,9 @@ const systemPathPattern =
   /^\/(?:dev|proc|run|sys|var\/run|lib\/modules|usr\/src|etc\/(?:localtime|timezone|machine-id))(?:\/|$)|^\/$/;
 
 /**
- * Converts a bind mount. If the Compose file is applied on a node, files and directories are usually mounted in place.
- * If it is applied from another host, small files are copied, and an empty or large directory becomes a PVC.
+ * Converts a bind mount. If the deploy command runs on a cluster node, the source is usually mounted in place with a
+ * hostPath volume. On any other host, small files are copied to the cluster, and an empty or large directory is
+ * replaced by a PVC.
  */
 export async function mountBind(
   context: Context,
@@ -28,6 +29,7 @@ export async function mountBind(
 ): Promise<void> {
   const { service } = names;
   const { source = "", target, read_only: readOnly, bind: options, content: inlineContent } = volume;
+  // Identifies the mounted data across deploys, independently of how the cluster stores it.
   const identity = pathIdentity(context, source);
   const where = `services.${service}.volumes: ${source}`;
   if (source.endsWith("/docker.sock"))
@@ -41,8 +43,8 @@ export async function mountBind(
   if (localSource === undefined && inlineContent !== undefined) {
     const file = { path: "", mode: inlineContent.startsWith("#!") ? 0o700 : 0o600, bytes: Buffer.from(inlineContent) };
     collector.report(volume, identity, { type: "copy" });
-    // The inline content may contain the values of variables. Give the file a private mode, so that `filesToObject`
-    // stores it in a Secret.
+    // The inline content may contain secrets from interpolated variables. The file's owner-only mode makes
+    // `filesToObject` store it in a Secret instead of a ConfigMap.
     return collector.addCopy(
       filesToObject(context, copiedFilesObjectName(context, source), collector.nextVolumeName(), [file]),
       target,
@@ -60,8 +62,9 @@ export async function mountBind(
   if (node !== undefined && mustMountInPlace) {
     collector.pod.node = node;
     collector.pod.isExclusive ||= readOnly !== true;
-    // Record the file's digest, so that a change restarts the pod. Editors replace a file when they save it, and the
-    // mount would keep showing the old file. Writable files are exempt, because the container itself changes them.
+    // Record a read-only file's digest, so that a changed file restarts the pod. A restart is needed because editors
+    // save by replacing the file, and the mount would keep showing the old file. Writable files get no digest, because
+    // the container itself changes them.
     const content = isFile && readOnly === true ? files?.[0]?.bytes : undefined;
     if (content !== undefined) collector.pod.digests.push(await slowDigest(content, target));
     const type = isSpecial ? {} : { type: isFile ? "File" : "DirectoryOrCreate" };
@@ -82,6 +85,7 @@ export async function mountBind(
     );
   }
   if (localSource?.kind === "file") {
+    // The last argument records that the local files are left out.
     collector.report(volume, identity, { type: "none" }, true);
     return context.note(`${where} is too large to copy to the cluster, and is not mounted: add it to the image`);
   }

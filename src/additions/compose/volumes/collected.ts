@@ -22,15 +22,21 @@ export class PodVolumes {
 export class MountCollector {
   readonly pod: PodVolumes;
   readonly mounts: Fields[] = [];
-  /** A description of each mount's data and storage, for the conversion's report. */
+  /** One record per mount, which says what data is mounted and how the cluster stores it. */
   readonly data: Mount[] = [];
-  /** The mount paths of volumes that the node populates with the image's files, as Docker does. */
+  /**
+   * The mount paths of the volumes to fill: the node first copies the image's files at that path into the volume, as
+   * Docker does.
+   */
   readonly fill: string[] = [];
   /** The tmpfs options, by mount path. */
   readonly tmpfs: Record<string, string[]> = {};
   /** The device permissions, such as "rwm", by path in the container. */
   readonly devices: Record<string, string> = {};
-  /** True if the service may run on several nodes. A single-file mount must then not pin it to the local node. */
+  /**
+   * True if the service may run on nodes other than the local node. Mounting a single file must then not pin the pod to
+   * the local node.
+   */
   mayChangeNode = false;
   /** True if the Compose file sets the placement, with `deploy.placement` or global mode. */
   hasPlacement = false;
@@ -51,7 +57,10 @@ export class MountCollector {
     this.mounts.push({ name, ...mountFields });
   }
 
-  /** Adds an entry to `this.data` that describes the mount's contents and where they are stored. */
+  /**
+   * Adds an entry to `mountRecords`. `identity` says which data is mounted, and `backing` says how the cluster stores
+   * it. Set `omitsFiles` if the local files were too large to copy.
+   */
   report(
     { target, read_only: readOnly, volume }: VolumeSpec,
     identity: DataIdentity,
@@ -72,6 +81,7 @@ export class MountCollector {
   async addCopy({ volume, subPath, digest }: FileVolume, mountPath: string): Promise<void> {
     this.pod.volumes.push(volume);
     this.mounts.push({ name: volume.name, mountPath, ...(subPath === undefined ? {} : { subPath }), readOnly: true });
+    // Use a slow hash for a Secret, so that its contents cannot be guessed from the pod annotation.
     this.pod.digests.push(volume.secret === undefined ? digest : await slowDigest(digest, mountPath));
   }
 }

@@ -24,7 +24,7 @@ export async function mountFile(
   const mountPath = path.startsWith("/") ? path : isSecret ? `/run/secrets/${path}` : `/${path}`;
   const name = uniqueObjectName(context, kind.slice(0, -1), explicitNameOrKey(definition, source));
   if (isExternal(definition)) {
-    // The external object must have a key with the same name as the source.
+    // An external Secret or ConfigMap must store the file under the key `source`.
     const volume = isSecret ? { secret: { secretName: name } } : { configMap: { name } };
     return collector.add(volume, { mountPath, subPath: source, readOnly: true });
   }

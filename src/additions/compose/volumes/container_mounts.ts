@@ -16,8 +16,10 @@ import type { ServiceNames } from "./identity.ts";
 import { mountTmpfs } from "./tmpfs.ts";
 
 /**
- * Adds the service's volumes to `pod`. Returns the container's volume mounts, the mount settings that the node applies,
- * and a description of each mount's data.
+ * Adds the service's volumes to `pod`. Returns:
+ * - `mounts`: the container's `volumeMounts`.
+ * - `settings`: mount options that a pod spec cannot express, which Wherry's node applies itself.
+ * - `mountRecords`: what data each mount holds, and how it is stored.
  */
 export async function mountsOf(
   context: Context,
@@ -52,14 +54,15 @@ export async function mountsOf(
   await mountDevices(context, collector, service, spec);
   for (const kind of ["configs", "secrets"] as const)
     for (const file of spec[kind] ?? []) await mountFile(context, collector, { service, kind }, file);
+  // `fill` lists the volumes that the node must first fill with the image's files.
   const { mounts, data, fill, tmpfs, devices } = collector;
   const settings = Object.entries({ fill, tmpfs, devices }).filter(([, value]) => Object.keys(value).length > 0);
   return { mounts, data, settings: Object.fromEntries(settings) };
 }
 
 /**
- * Returns the service's own volumes and the volumes it inherits through `volumes_from`, each with the service that
- * declares it.
+ * Returns the service's own volumes and the volumes it inherits through `volumes_from`. `from` is the service that
+ * declares each volume.
  */
 function volumesOf(
   context: Context,

@@ -23,6 +23,7 @@ export async function mountDevices(
     const type = isDirectory ? "Directory" : isBlock ? "BlockDevice" : "CharDevice";
     collector.add({ hostPath: { path: source, type } }, { mountPath: target });
     collector.devices[target] = permissions;
+    // Pin the pod to the local node, which has the device, unless the Compose file sets the placement.
     collector.pod.node ??= collector.hasPlacement ? undefined : await context.directories.node();
   }
 }

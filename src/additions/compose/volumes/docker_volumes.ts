@@ -1,6 +1,6 @@
 /**
- * Converts named and anonymous Docker volumes to PVCs, or to NFS or hostPath volumes if the driver options specify
- * that.
+ * Converts named and anonymous Docker volumes to PVCs. A volume with NFS or bind driver options becomes an NFS or
+ * hostPath volume instead.
  */
 import { isRecord } from "../../../lib/record.ts";
 import { ComposeError } from "../compose_error.ts";
@@ -21,8 +21,8 @@ import {
 } from "./identity.ts";
 
 /**
- * The default size of a PVC, which must request some size. Local volumes use only the space that they need, but other
- * storage classes allocate the full size.
+ * The size that a PVC requests if the Compose file gives none. Local volumes use only the space that they need, but
+ * other storage classes allocate the full size.
  */
 const claimSize = "10Gi";
 
@@ -35,6 +35,7 @@ export async function mountVolume(
 ): Promise<void> {
   const { source, target, read_only: readOnly, volume: volumeOptions } = volume;
   const { service } = serviceNames;
+  // As in Docker, have the node fill the volume with the image's files at this path.
   if (volumeOptions?.nocopy !== true && volumeOptions?.subpath === undefined) collector.fill.push(target);
   const subPath = volumeOptions?.subpath === undefined ? {} : { subPath: volumeOptions.subpath };
   if (source === undefined) {
@@ -61,7 +62,8 @@ export async function mountVolume(
   const identity = { type: "volume", name: dockerName } as const;
   const directVolume = await volumeFromDriverOptions(context, collector, source, options);
   if (directVolume !== undefined) {
-    // An NFS share is meant to be used by replicas on several nodes.
+    // Only one pod at a time may use a writable volume. The exception is an NFS share of a multi-node service, because
+    // its replicas are meant to share it.
     collector.pod.isExclusive ||=
       readOnly !== true && (directVolume.backing.type === "hostPath" || !collector.mayChangeNode);
     collector.report(volume, identity, directVolume.backing);
@@ -117,8 +119,8 @@ async function volumeFromDriverOptions(
       `${where}: ${path} does not exist on ${node}. Mount its disk or create it. If it is on another node, apply the file there`,
     );
   collector.pod.node ??= node;
-  // Unlike a bind mount's directory, this directory is never created, because its absence may mean that its disk is not
-  // mounted.
+  // Use "Directory", not "DirectoryOrCreate" as for a bind mount. A missing directory may mean that its disk is not
+  // mounted, so it must not be created.
   const backing = { type: "hostPath", path: cleanPath(path), ...(node === undefined ? {} : { node }) } as const;
   return { source: { hostPath: { path, type: "Directory" } }, backing };
 }

@@ -40,12 +40,16 @@ export function pathIdentity({ project: { directory, relativePaths } }: Context,
 
 export const isExternal = ({ external }: Tree) => isRecord(external) || String(external) === "true";
 
-/** The explicit name of a volume, config or secret, or else its key. Older files write `external: {name: NAME}`. */
+/**
+ * Returns the explicit name of a volume, config or secret, or `key` if it has none. Older Compose files give the name
+ * as `external: {name: NAME}`.
+ */
 export const explicitNameOrKey = ({ external, name }: Tree, key: string) =>
   String((isRecord(external) && external.name) || name || key);
 
 /**
- * Converts `text` to an object name. Rejects the project if two Compose names collide, as db_data and db-data would.
+ * Converts `text` to a Kubernetes object name. Rejects the project if two Compose names map to the same object name, as
+ * db_data and db-data would. `origin` identifies the Compose entry that the name is for.
  */
 export function uniqueObjectName({ origins, reject }: Context, kind: string, text: string, origin = text): string {
   const name = objectName(text);

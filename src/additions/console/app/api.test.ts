@@ -11,6 +11,7 @@ test("temporary failures are retried, and other errors are not", async () => {
     };
     return withRetries(request);
   };
+  // Status 0 means that the server is unreachable.
   expect(await requestWith(0, 503)).toBe(3);
   await expect(requestWith(0, 401)).rejects.toThrow("HTTP 401");
 });

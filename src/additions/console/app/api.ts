@@ -38,7 +38,8 @@ export interface RequestOptions {
 }
 
 /**
- * Returns the session key. It is read from localStorage for each request, because another tab may have signed in again.
+ * Returns the session key, a secret that must accompany the session cookie. It is read from localStorage for each
+ * request, because another tab may have signed in again.
  */
 const sessionKey = () => globalThis.localStorage?.getItem(keyItem) ?? "";
 
@@ -88,8 +89,8 @@ export async function call(path: string, options: RequestOptions = {}): Promise<
 const retryDelayMs = 500;
 
 /**
- * Calls `send`, and retries while the server is unreachable or overloaded, such as during a restart. Passes each
- * retried failure to `onRetry`. Throws any other error.
+ * Calls `send`, and retries while the server is unreachable or overloaded, such as during a restart. Calls `onRetry`
+ * with the error before each retry. Throws any other error.
  */
 export async function withRetries<T>(send: () => Promise<T>, onRetry?: (failure: ApiFailure) => void): Promise<T> {
   for (;;) {
@@ -133,7 +134,9 @@ let manager = "console";
 /** The field manager for the page's writes. It contains the user's name. */
 export const fieldManager = () => manager;
 
-/** Fetches and returns the user's name, and sets the field manager for later writes from it. */
+/**
+ * Fetches and returns the user's name. Also sets the field manager, so that later writes are attributed to that user.
+ */
 export async function whoAmI(): Promise<string> {
   const body = JSON.stringify({ apiVersion: "authentication.k8s.io/v1", kind: "SelfSubjectReview" });
   const { status } = await read<{ readonly status: { readonly userInfo: { readonly username: string } } }>(

@@ -30,9 +30,10 @@ import { useClosedPorts } from "./port_probes.ts";
 export interface Cluster {
   readonly objects: ClusterObjects;
   readonly apps: readonly App[];
+  /** The data that shows whether clients can reach the apps, such as closed ports and TLS Secrets. */
   readonly checks: RouteChecks;
   readonly loaded: boolean;
-  /** True when everything that the apps' health depends on has been read. */
+  /** True once all the data for computing the apps' health has been fetched. */
   readonly isChecked: boolean;
   readonly failure: ApiFailure | undefined;
 }
@@ -71,7 +72,7 @@ export function useCluster(namespace: string | undefined, nowMs: number): Cluste
   const routes = { pods: pods.items, services: services.items, ingresses: ingresses.items };
   const closedPorts = useClosedPorts(routes, areRoutesLoaded, nowMs);
   const mayHaveIngresses = ingresses.items.length > 0 || !(ingresses.loaded || ingresses.failure);
-  // A closed route is an Ingress that the ingress proxy refuses to serve.
+  // A closed route is an Ingress that returns 503 because Wherry cannot enforce its access control.
   const closedRoutePoll = usePolled<List<ClosedRoute>>(
     mayHaveIngresses ? closedRoutesPath : undefined,
     closedRoutesPollMs,
@@ -87,8 +88,8 @@ export function useCluster(namespace: string | undefined, nowMs: number): Cluste
       (route) => namespace === undefined || route.namespace === namespace,
     ),
     events: events.value?.items,
-    // Report the TLS Secrets only once the events have loaded, because the events distinguish a failed certificate from
-    // one that is still being issued.
+    // Withhold the TLS Secrets until the events have loaded. If a Secret is missing, only the events show whether
+    // issuance has failed or is still in progress.
     tlsSecrets: events.value && secrets.value && (secrets.value.items ?? []),
   };
   const requiredLists = [deployments, statefulSets, daemonSets, replicaSets, pods];

@@ -98,7 +98,7 @@ interface StatProps {
   readonly children: ComponentChildren;
 }
 
-/** One tile in a `<dl class="facts">`. */
+/** A tile that shows one labelled value. Place it inside a `<dl class="facts">`. */
 export function Stat({ name, tone, children }: StatProps) {
   return (
     <div class={tone ? `fact tone-${tone}` : "fact"}>

@@ -19,7 +19,9 @@ export function Frame({ user }: { readonly user: string }) {
   const nowMs = useNow();
   const cluster = useCluster(namespace, nowMs);
   const members = usePolled<Members>(membersPath, 5000);
+  // Scroll to the top when the page changes. The fourth parameter selects a tab within an app's page, so it is ignored.
   useEffect(() => void scrollTo(0, 0), [route, rest.slice(0, 3).join("/")]);
+  // Status 0 means that the request got no response.
   const isUnreachable = members.failure?.status === 0 || cluster.failure?.status === 0;
   const needsNamespace = cluster.failure?.status === 403 && namespace === undefined;
   const signOut = () =>
@@ -61,6 +63,7 @@ export function Frame({ user }: { readonly user: string }) {
 }
 
 function Navigation({ current, failing }: { readonly current: Route; readonly failing: number }) {
+  // A route's `nav` is either its own menu entry, or the name of another route to highlight in the menu.
   const highlighted = typeof current.nav === "string" ? current.nav : current.name;
   return (
     <nav>

@@ -25,7 +25,7 @@ export interface Polled<T> {
 const requestTimeoutMs = 15_000;
 const retryDelayMs = 5000;
 
-/** Polls a path that cannot be watched, while the component is mounted. */
+/** Polls an API path while the component is mounted. Use it for data that cannot be watched. */
 export function usePolled<T>(path: string | undefined, everyMs: number, accept?: string): Polled<T> {
   const [state, setState] = useState<Omit<Polled<T>, "refresh"> & { readonly path?: string }>({
     value: undefined,
@@ -46,6 +46,7 @@ export function usePolled<T>(path: string | undefined, everyMs: number, accept?:
         if (!isStopped) setState({ value, failure: undefined, path });
       } catch (error) {
         const failure = error instanceof ApiFailure ? error : new ApiFailure(0, String(error));
+        // Status 0 means that the server is unreachable.
         const isTemporary = failure.status === 0 || failure.status >= 429;
         if (isTemporary) delayMs = Math.min(everyMs, retryDelayMs);
         if (!isStopped)

@@ -2,7 +2,7 @@ import type { ComponentType, FunctionComponent } from "preact";
 import { useLayoutEffect, useState } from "preact/hooks";
 import { strings } from "./strings.ts";
 
-/** A view whose code the browser loads when it is first opened. */
+/** Wraps a view so that its code is downloaded only when the view is first opened. */
 export function lazyView<Props extends object>(load: () => Promise<ComponentType<Props>>): FunctionComponent<Props> {
   let loadedComponent: ComponentType<Props> | undefined;
   return (props) => {

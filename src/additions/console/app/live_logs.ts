@@ -77,14 +77,15 @@ export class LiveLogs {
         this.#onLine(label, text, Date.parse(time));
       }
     };
-    // The container's restart count at the last complete read of the current log, and at the last read of the previous
-    // container's log. A stopped container's log is read again only after the count has changed.
+    // These restart counts prevent reading a finished log twice:
+    // - `restartsAtFollow`: the count when the log was last followed to its end (-1 means never).
+    // - `restartsAtPreviousLog`: the count when the previous container's log (`previous=true`) was last requested.
     let [restartsAtCurrentRead, restartsAtPreviousRead] = [-1, 0];
     let lastError = "";
     while (!signal.aborted) {
       const { restarts, isRunning, label } = currentSource();
       try {
-        // The previous container may already have been removed.
+        // Ignore errors, because the previous container may already have been removed.
         if (restarts > restartsAtPreviousRead) await read("previous=true").catch(() => undefined);
         restartsAtPreviousRead = restarts;
         if (isRunning || restartsAtCurrentRead !== restarts) await read("follow=true");

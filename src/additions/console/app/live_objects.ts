@@ -1,4 +1,6 @@
-/** API lists that a watch keeps up to date while a view uses them. */
+/**
+ * Lists of API objects for the console's views. Each list is kept up to date by a watch for as long as a view uses it.
+ */
 
 import { nextBackoffMs } from "../../../lib/backoff.ts";
 import { ApiFailure, call, read } from "./api.ts";
@@ -18,7 +20,7 @@ export interface LiveState<T> {
   /** Only a table has columns. */
   readonly columns: readonly Column[];
   readonly loaded: boolean;
-  /** Set while the list may be stale. */
+  /** The error of the last list or watch request. While it is set, `items` may be stale. */
   readonly failure: ApiFailure | undefined;
 }
 

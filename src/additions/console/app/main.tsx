@@ -12,8 +12,10 @@ const hasSession = document.querySelector<HTMLMetaElement>("meta[name=session]")
 const signInFragment = /^#(code|key|failed)=(\w+)$/;
 
 function Console() {
-  // The user's name, or undefined until the sign-in state is known. It is "" if the user is signed in but the name has
-  // not loaded yet, and null if the user is signed out.
+  // `user` is the user's name, or one of these values:
+  // - undefined: the sign-in state is not known yet.
+  // - "": the user is signed in, but the name has not loaded yet.
+  // - null: the user is signed out.
   const [user, setUser] = useState<string | null | undefined>(
     hasSession && !signInFragment.test(location.hash) ? "" : undefined,
   );
@@ -21,7 +23,7 @@ function Console() {
   const identify = () => withRetries(whoAmI).then(setUser, () => setUser(null));
   useLayoutEffect(() => {
     const [, parameter, value = ""] = signInFragment.exec(location.hash) ?? [];
-    // Remove the code or key from the URL and from the browser's history.
+    // Remove the sign-in code or session key from the URL and from the browser's history.
     if (parameter !== undefined) history.replaceState(null, "", "/console/");
     if (parameter === "key") localStorage.setItem(keyItem, value);
     if (parameter === "failed") setFailure(issuerFailure(value));
@@ -34,7 +36,8 @@ function Console() {
   return <Frame user={user} />;
 }
 
-// If a sign-in link is pasted into an open console, only the fragment changes, so the browser does not reload.
+// Reload when a sign-in link is pasted into an open console. The browser would not reload, because only the fragment
+// changes.
 addEventListener("hashchange", () => signInFragment.test(location.hash) && location.reload());
 addStyleNonces();
 document.body.replaceChildren();

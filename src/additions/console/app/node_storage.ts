@@ -1,6 +1,6 @@
 /**
- * Requests each node's storage report, as `wherry doctor` does. A report covers the backup tool restic, the node's
- * storage pool, and retained volume data.
+ * Requests each node's storage report, as `wherry doctor` does. A report describes the state of restic (the backup
+ * tool), of the node's storage pool, and of any volume data that the node has retained.
  */
 import { useEffect, useState } from "preact/hooks";
 import type { Node } from "../../../kinds/core/node.ts";

@@ -13,8 +13,8 @@ export const useRecordConfigMaps = (namespace: string | undefined) =>
   useLive<RecordObject>(`${pathOf("v1", "configmaps", namespace)}?labelSelector=${recordLabel}`);
 
 /**
- * Loads where apps came from: the Git sources, and the deployment records (ConfigMaps that list what each deploy
- * applied). Each list is empty if the user may not read it.
+ * Loads the lists that show where apps came from: the Git sources and the deployment records. A deployment record is a
+ * ConfigMap that lists the objects that a deploy applied. Each list is empty if the user may not read it.
  */
 export function useOrigins(namespace: string | undefined): Origins & { readonly loaded: boolean } {
   const sources = usePolled<{ readonly items: readonly Source[] }>(sourcesPath, 5000);

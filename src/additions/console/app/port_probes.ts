@@ -6,8 +6,8 @@ import { openSocket } from "./api.ts";
 import { pathOf } from "./model/paths.ts";
 
 /**
- * How long a probe waits for the node to report a refused connection. Most open ports respond sooner, by closing the
- * connection.
+ * How long a probe waits for the node to report a refused connection. A probe of an open port usually ends sooner,
+ * because the app closes the connection.
  */
 const timeoutMs = 3000;
 const errorChannel = 1;

@@ -10,7 +10,10 @@ export interface Route {
   /** The first part of the URL: "servers" for #/servers/add. */
   readonly name: string;
   readonly View: ComponentType<ViewProps>;
-  /** The route's navigation entry, or the name of the route whose entry is highlighted instead. */
+  /**
+   * The route's entry in the navigation menu. A route without an entry can name another route here, and that route's
+   * entry is then highlighted.
+   */
   readonly nav?: { readonly title: string; readonly icon: IconName } | string;
 }
 

@@ -11,6 +11,7 @@ export const strings = {
     submit: "Sign in",
     out: "Sign out",
     at: (issuer: string) => `Sign in with ${issuer}`,
+    // The message for each OIDC failure code that the server reports.
     failures: {
       unreachable:
         "The server cannot reach the OIDC issuer. For the cause, check the server's log: journalctl -u wherry",
@@ -148,6 +149,7 @@ export const strings = {
     title: "Volumes and configuration",
     name: "Name",
     uses: "Used as",
+    // `use` is a mount path, "$NAME" for a variable, "$*" for `envFrom`, or "pull" for an image pull secret.
     use: (use: string) => (use === "$*" ? "environment variables" : use === "pull" ? "image pull secret" : use),
     missing: "missing",
     changes: "Recent changes",

@@ -9,6 +9,7 @@ export interface ViewProps {
   /** The namespace filter. Undefined means all namespaces. */
   readonly namespace: string | undefined;
   readonly cluster: Cluster;
+  /** The members of the cluster's Raft group. */
   readonly members: Polled<Members>;
   readonly nowMs: number;
 }

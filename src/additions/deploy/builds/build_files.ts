@@ -3,8 +3,8 @@ import type { LocalEntry } from "../../../env/local_files.ts";
 import type { FileTree } from "../read/input.ts";
 
 /**
- * Paths are those of the `ServiceBuild`. They are absolute if the project was read from a disk. In a `ReadResult`, they
- * are relative to the root of the files, which is "".
+ * Read access to a project's files. The methods take paths as they appear in a `ServiceBuild`: absolute for a project
+ * on disk, and relative for an in-memory file tree, whose root is "".
  */
 export interface BuildFiles {
   /** Follows symbolic links. Returns undefined if the path does not exist. */
@@ -15,7 +15,10 @@ export interface BuildFiles {
   walk(directory: string, shouldEnter: (path: string) => boolean): AsyncIterable<LocalEntry> | Iterable<LocalEntry>;
 }
 
-/** Serves uploaded files, which have no symbolic links and no empty directories. */
+/**
+ * Implements BuildFiles for an in-memory tree of uploaded files. Such a tree has no symbolic links or empty
+ * directories.
+ */
 export function treeBuildFiles(tree: FileTree): BuildFiles {
   const filesIn = (directory: string) => {
     const prefix = directory === "" ? "" : `${directory}/`;

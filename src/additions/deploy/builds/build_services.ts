@@ -1,4 +1,6 @@
-/** Builds the images of a project's services in the cluster. The CLI, the console and Git sources all use this. */
+/**
+ * Builds the images of a project's services in the cluster. The CLI, the web console and Git sync all use this module.
+ */
 import { isAlreadyExists, isNotFound, StatusError } from "../../../kinds/meta/status_error.ts";
 import { type BuildRequest, buildImage } from "../../builds/client.ts";
 import { type BuildEvent, BuildFailed, type BuiltImage } from "../../builds/protocol.ts";
@@ -11,13 +13,18 @@ import { inBuildOrder, type PreparedService } from "./order.ts";
 import { prepareBuild } from "./prepare.ts";
 
 export interface BuildServicesOptions {
-  /** The project as it was read before the build. It gives the namespace and the project's name. */
+  /** The project's objects before the build. Used for the namespace and the project name. */
   readonly bundle: Bundle;
   readonly builds: readonly ServiceBuild[];
   readonly files: BuildFiles;
-  /** The services that are not built again, with the images that they keep. Other builds can be based on them. */
+  /**
+   * Existing images, by service name. These services are not rebuilt, but other builds can use their images as a base.
+   */
   readonly existingImages?: Readonly<Record<string, { readonly image: string }>> | undefined;
-  /** The `log` events make up the whole log, including a heading for each service. */
+  /**
+   * Receives the progress of each build. Together, the `log` events form the complete log, with a heading for each
+   * service.
+   */
   onEvent?(event: Exclude<BuildEvent, { type: "done" }>, build: PreparedService): void | Promise<void>;
   /** Replaces `build.context.archive()`, for example to show the upload's progress. */
   archiveOf?(build: PreparedService): AsyncIterable<Uint8Array>;
@@ -47,7 +54,7 @@ export class ServiceBuildFailed extends BuildFailed {
 const maxLogLength = 256 * 1024;
 
 /**
- * Builds one service at a time, after it has checked the files of all of them. It changes no workload. Throws
+ * Checks every service's build files, and then builds the images one at a time. No workload is changed. Throws
  * ServiceBuildFailed if a build fails, and StatusError if the server rejects the request.
  */
 export async function buildServices(context: DeployContext, options: BuildServicesOptions): Promise<BuiltServices> {
@@ -93,15 +100,15 @@ export async function buildServices(context: DeployContext, options: BuildServic
   return { images: Object.fromEntries(images), log };
 }
 
-/** The last part of the repository of a service's built images, such as "shop-web". */
+/** Returns the last path segment of a service's image repository, such as "shop-web". */
 export function repositoryName({ project = "" }: Pick<Bundle, "project">, service: string): string {
   const name = `${project}-${service}`.toLowerCase().slice(0, 128);
   return name.match(/[a-z0-9]+/g)?.join("-") ?? "app";
 }
 
 /**
- * Creates the namespace only after the server has reported it missing. The server checks the right to build first, so a
- * user without that right leaves nothing behind.
+ * Builds the image. If the server reports that the namespace is missing, creates the namespace and retries. The server
+ * checks the build permission first, so an unauthorized user never leaves an empty namespace behind.
  */
 async function buildInNamespace(
   { api, clock, signal }: DeployContext,

@@ -1,4 +1,4 @@
-/** Orders a project's builds, so that an image is built before the images that are based on it. Pure. */
+/** Orders a project's builds, so that an image is built before the images that are based on it. Does no I/O. */
 import { mentionedImages } from "../../builds/node/base_images.ts";
 import { type ServiceBuild, shortImageName } from "../../compose/service_builds.ts";
 import { DeployError } from "../context.ts";
@@ -7,11 +7,14 @@ import { type PreparedBuild, servicePrefix } from "./prepare.ts";
 export type PreparedService = ServiceBuild & PreparedBuild;
 
 export interface OrderedBuild extends PreparedService {
-  /** The services whose images this build uses, by the name that its Dockerfile uses for each image. */
+  /** Maps each image name in the Dockerfile to the service that builds that image. External images are not listed. */
   readonly baseServices: ReadonlyMap<string, string>;
 }
 
-/** `alreadyBuilt` lists the services that have an image, and need no build of their own to serve as a base. */
+/**
+ * Sorts `builds` so that base images come first. The services in `alreadyBuilt` can serve as bases without being
+ * rebuilt.
+ */
 export function inBuildOrder(
   builds: readonly PreparedService[],
   alreadyBuilt: readonly Pick<ServiceBuild, "service" | "image">[],
@@ -36,8 +39,9 @@ export function inBuildOrder(
 }
 
 /**
- * A Dockerfile can use another service's image through a `service:` context, or simply by its Compose tag. The cluster
- * never creates that tag, so BuildKit would otherwise pull an unrelated image of that name.
+ * Finds the services whose images this build uses. A Dockerfile can refer to such an image through a `service:`
+ * context, or by the tag that Compose would give it. Those tags must be detected here, because they do not exist in the
+ * cluster: BuildKit would pull an unrelated image of the same name.
  */
 function baseServicesOf(
   { image, build, spec }: PreparedService,

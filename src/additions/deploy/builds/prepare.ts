@@ -27,8 +27,8 @@ export function remoteContextOf({ build }: Pick<ServiceBuild, "build">): string 
 }
 
 /**
- * Throws BuildFailed if a file is missing or a limit is exceeded. Contexts that name another service are left out,
- * because that service's image is not built yet.
+ * Creates the build spec and packs the build contexts. Throws BuildFailed if a file is missing or a limit is exceeded.
+ * `service:` contexts are left out, because the images that they refer to are not built yet.
  */
 export async function prepareBuild(
   files: BuildFiles,
@@ -68,7 +68,7 @@ export async function prepareBuild(
   throw invalid(`invalid build: ${problems.join("; ")}`);
 }
 
-/** As in Docker, the default file may also be named in lower case. */
+/** Returns the Dockerfile's path. As in Docker, the default is "Dockerfile", with "dockerfile" as a fallback. */
 async function dockerfilePath(files: BuildFiles, { context, dockerfile }: ServiceBuild["build"]): Promise<string> {
   if (dockerfile) return posix.isAbsolute(dockerfile) ? dockerfile : posix.join(context, dockerfile);
   const standardPath = posix.join(context, "Dockerfile");

@@ -9,9 +9,9 @@ const secretRefPathPattern =
   /^(.*\.(?:containers|initContainers)\[(.+)\]\.env\[(.+)\])\.valueFrom\.secretKeyRef\.name$/;
 
 /**
- * Reduces a workload's diff to the environment variables whose values really changed, so that an accidental password
- * change stands out. The Secret that holds the variables is named after its contents, so without this, changing one
- * value would show a new Secret reference for every variable.
+ * Removes unchanged environment variables from a workload's diff, so that an accidental password change stands out. All
+ * variables are stored in one Secret, whose name is a hash of its contents. Changing one value therefore renames the
+ * Secret, and the raw diff shows every variable as changed.
  */
 export async function withChangedVariables(
   api: RestClient,

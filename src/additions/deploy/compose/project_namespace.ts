@@ -43,8 +43,9 @@ export async function projectNameIn(api: RestClient, namespace: string, name: st
 }
 
 /**
- * Returns the first candidate namespace that holds the project's deployment record. If a project stores its data in
- * host directories, the record is all that remains after `compose down`.
+ * Returns the first candidate namespace that holds the project's deployment record. The record is a ConfigMap that
+ * lists the deployed objects. It may be the project's only trace after `compose down`, because a project that stores
+ * its data in host directories leaves no PVCs.
  */
 export async function recordedNamespace(
   api: RestClient,
@@ -59,9 +60,9 @@ export async function recordedNamespace(
 }
 
 /**
- * Returns the namespace to use for a project if the user did not choose one. This is the namespace named after the
- * project, unless the project already runs in `default`, where `wherry apply` puts it. Throws DeployError if the
- * project has objects in any other namespace.
+ * Chooses a project's namespace when the user has not specified one. The result is normally the namespace named after
+ * the project. If the project already runs in `default` (as after `wherry apply`), it stays there. Throws DeployError
+ * if the project runs in some other namespace instead.
  */
 export async function findProjectNamespace(api: RestClient, project: string): Promise<string> {
   const ownNamespace = projectNamespace(project);

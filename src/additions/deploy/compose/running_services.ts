@@ -25,8 +25,8 @@ export async function runningServices(api: RestClient, project: string, namespac
 }
 
 /**
- * Wraps `reader` so that inactive guests stay in their pods if they are already running. In that case the wrapper reads
- * the project a second time, and passes the list of running services. `namespace` is the namespace that the user chose,
+ * Wraps `reader` so that a deploy does not remove inactive guests that are already running. If the first read finds
+ * such guests, the project is read again with those guests enabled. `namespace` is the namespace that the user chose,
  * if any.
  */
 export function withRunningGuestsPreserved(api: RestClient, reader: Reader, namespace: string | undefined): Reader {

@@ -12,7 +12,10 @@ import { awaitOutcome, type Workload, workloadOutcome } from "./outcome.ts";
 export interface UnmetDependency {
   /** The name of the service that failed. */
   readonly failed: string;
-  /** Completes a sentence that starts with the service's name (default: "failed"). */
+  /**
+   * The text that follows the service's name in the error message, such as "is still not healthy after 5 minutes"
+   * (default: "failed").
+   */
   readonly problem?: string;
 }
 
@@ -25,8 +28,8 @@ const [startTimeoutMs, completionTimeoutMs] = [5 * 60_000, 25 * 60_000];
 const hintDelayMs = 20_000;
 
 /**
- * Waits for the `depends_on` conditions of a service, as `docker compose up` does. Dependencies that are not in `all`
- * are ignored. `failedServices` lists the services that failed or were not applied, each with its cause.
+ * Waits for the `depends_on` conditions of a service, as `docker compose up` does. Dependencies that are not in
+ * `workloads` are ignored. `failedServices` lists the services that failed or were not applied, each with its cause.
  */
 export async function waitForDependencies(
   context: DeployContext,
@@ -84,8 +87,8 @@ async function waitForCondition(
     dependency,
     Math.max(1000, deadlineMs - clock.monotonicMs()),
     async (live) => {
-      // A dependency that shares a pod with a service later in the plan does not exist yet, which is not a failure. A
-      // dependency that is deleted during the wait counts as failed.
+      // A missing workload counts as failed only if it was deleted during the wait. If it is missing from the start, it
+      // shares a pod with a service that the plan applies later, so there is nothing to wait for.
       isFailed = live === undefined ? hasReportedWait : hasJobFailed(live);
       if (live === undefined || isFailed || isMet(live, needsCompletion)) return true;
       if (!hasReportedWait)
@@ -106,6 +109,6 @@ function isMet(workload: AnyObject, needsCompletion: boolean): boolean {
       (!needsCompletion && count("ready") > 0)
     );
   const { total, updated, available } = replicaCountsOf(workload);
-  // Pods of the previous version do not count.
+  // Require more available pods than old pods (`total - updated`), which proves that a new pod is available.
   return isStatusCurrent(workload) && available > total - updated;
 }

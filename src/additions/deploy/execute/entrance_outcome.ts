@@ -1,7 +1,4 @@
-/**
- * Checks that the cluster serves an Ingress's hosts or a Service's ports, which may already be in use elsewhere.
- * "Entrance" here means such an Ingress or Service.
- */
+/** Checks that the cluster serves an Ingress's hosts or a Service's ports, which may already be in use elsewhere. */
 import { type RestClient, resourcePath } from "../../../client/rest/api_connection.ts";
 import { findObject, readList, readObject } from "../../../client/rest/object.ts";
 import { eventKind } from "../../../kinds/core/event.ts";
@@ -15,14 +12,14 @@ import type { ObjectRef } from "../manifest.ts";
 import { undefinedIfHidden } from "../record/store.ts";
 
 /**
- * The result of a check. "pending" means that the result is not known yet. `mayPass` is true if the problem often
- * resolves itself.
+ * The result of a check. "pending" means that the result is not known yet. `mayBeTransient` is true if the problem
+ * often resolves itself.
  */
 export type Outcome = "ok" | "pending" | { readonly problem: string; readonly mayPass?: boolean };
 
 /**
- * How long to wait for a result. Wherry's ingress controller reports a rejected host after 5 s, and reports nothing for
- * an Ingress that belongs to another controller.
+ * How long to wait for a result. This must exceed the 5 s that Wherry's ingress controller takes to report a rejected
+ * host. A limit is needed because an Ingress that belongs to another controller never gets a result.
  */
 export const entranceTimeoutMs = 12_000;
 
@@ -38,8 +35,9 @@ export async function entranceOutcome(api: RestClient, ref: ObjectRef): Promise<
 }
 
 /**
- * Checks whether the Ingress's hosts are served. A host that is granted to a namespace is recorded on the Namespace
- * object immediately. If a host is rejected, only an Event shows who already uses it.
+ * Checks whether the Ingress's hosts are served. Wherry serves a host only for the namespaces to which it has granted
+ * that host. A grant is recorded on the Namespace immediately. A rejection appears only in an Event, which says where
+ * the host is already used.
  */
 async function hostsOutcome(api: RestClient, { namespace = "", name }: ObjectRef): Promise<Outcome> {
   const [ingress, namespaceObject] = await Promise.all([
@@ -48,8 +46,9 @@ async function hostsOutcome(api: RestClient, { namespace = "", name }: ObjectRef
   ]);
   const hostRoles = namespaceObject && recordedHosts(namespaceObject);
   const hosts = listAt(ingress, "spec", "rules").map((rule) => String(fieldOf(rule, "host") ?? "").toLowerCase());
+  // The "fallback" role is not a full grant: it covers only wildcards, hostless rules and default backends.
   const ungrantedHosts = hosts.filter((host) => host !== "" && (hostRoles?.get(host) ?? "fallback") === "fallback");
-  // For rules without a host, conflicts are detected per path. An Ingress that has an address serves at least one rule.
+  // A rejection Event's message starts with the host, or with "the path" for a rule that has no host.
   const messagePrefixes = hosts.includes("") ? [...ungrantedHosts, "the path"] : ungrantedHosts;
   if (messagePrefixes.length === 0) return "ok";
   const fieldSelector = `involvedObject.uid=${ingress?.metadata?.uid}`;
@@ -61,6 +60,7 @@ async function hostsOutcome(api: RestClient, { namespace = "", name }: ObjectRef
     )
     .sort((a, b) => Date.parse(b.lastTimestamp ?? "") - Date.parse(a.lastTimestamp ?? ""));
   if (latestEvent?.reason === hostTakenReason) return { problem: latestEvent.message ?? "", mayPass: true };
+  // An Ingress gets an address only if at least one of its rules is served.
   return ungrantedHosts.length === 0 && listAt(ingress, "status", "loadBalancer", "ingress").length > 0
     ? "ok"
     : "pending";

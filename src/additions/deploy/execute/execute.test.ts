@@ -58,6 +58,7 @@ async function startCluster(sim: Simulation) {
   const starts: string[] = [];
   const startedContainers = new Set<unknown>();
   node.engine.listen((event) => {
+    // "cut" means that the event stream was disconnected.
     if (event === "cut" || event.type !== "started") return;
     const running = containers().filter(({ state }) => state === "running");
     maxConcurrentWriters = Math.max(
@@ -139,7 +140,7 @@ test("recovers from a deploy killed after any write without running two pods on 
       });
       const attempt = cluster.begin(versions[1] ?? "", { prunes: true }, clientThatHangs).then(() => false);
       isKilled = await cluster.run(Promise.race([killed.promise, attempt]));
-      // The next deploy alternates between the new and the old version.
+      // Recover by deploying the old version. In every second round, deploy the new version first.
       for (const at of limit % 2 === 0 ? [1, 0] : [0]) {
         const { errors, record } = await cluster.up(versions[at] ?? "", { prunes: true });
         expect([limit, errors]).toEqual([limit, []]);

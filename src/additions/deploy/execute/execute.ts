@@ -34,9 +34,12 @@ export interface ExecuteOptions extends Pick<PreviewOptions, "graceSeconds"> {
    * A custom function that writes each object, instead of client-side apply. It is also called for unchanged objects.
    */
   readonly write?: ((manifest: Manifest) => Promise<Applied>) | undefined;
-  /** Workloads that are not applied, but whose dependents must wait for them. */
+  /** Workloads that this deploy does not apply, but still waits for if an applied service depends on them. */
   readonly awaited?: readonly Manifest[] | undefined;
-  /** How long a service may take to become ready for a dependent, or for a new port or route (default: 5 minutes). */
+  /**
+   * How long to wait for a service to become ready, before starting its dependents or publishing its new ports and
+   * routes (default: 5 minutes).
+   */
   readonly readyTimeoutMs?: number | undefined;
   /** Called when the images are pulled and the record is written, before the first workload changes. */
   readonly onRecorded?: (() => Promise<void>) | undefined;
@@ -71,8 +74,8 @@ class Execution {
   /** The services that have failed or were not applied, each with the cause. */
   readonly #failedServices = new Map<string, UnmetDependency>();
   /**
-   * The first object that could not be deleted. It blocks new pods, because it may still write to their volumes or
-   * bypass a restriction.
+   * The first object that could not be deleted. Once this is set, no new pods are created, because the leftover object
+   * might write to their volumes or bypass their access restrictions.
    */
   #undeletedObject: Target | undefined;
   #mayWriteRecord = true;
@@ -98,6 +101,8 @@ class Execution {
     }
     for (const group of groupSteps(plan.steps)) {
       const isOk = await this.#startAll(group);
+      // A "release" step detaches a PVC from its owners. Stop if it fails, because deleting the owners would delete the
+      // PVC.
       if (!isOk && group[0]?.type === "release") break;
     }
     return this.#saveRecord();
@@ -160,8 +165,9 @@ class Execution {
   }
 
   /**
-   * Restricts an object that exposes a service, before the service is updated. If the pods are already up to date,
-   * applies the object's final version instead.
+   * Runs a "close" step, which removes old ports or routes from a Service or an Ingress. The new ones are added later,
+   * after its workloads are updated. If those workloads are already up to date, the object's final version is applied
+   * now instead.
    */
   async #close(step: StepOf<"close">): Promise<void> {
     const applies = this.#checkedPlan.plan.steps.filter((one) => one.type === "apply");
@@ -212,8 +218,8 @@ class Execution {
     );
     // Ignore the server's warnings, because the preview has already reported them.
     const options = { manager, annotations, resetsVariables: true, prunesStringData: true, warn: () => undefined };
-    // Use create instead of apply, so that the request fails if another project has just taken this name. The lock does
-    // not prevent that.
+    // Use create instead of apply, so that the request fails if another project has just taken this name. The deploy
+    // lock cannot prevent that race, because each project has its own lock.
     if (isNew && this.#checkedPlan.isProject) {
       const created =
         this.#options.write === undefined &&
@@ -230,8 +236,9 @@ class Execution {
   }
 
   /**
-   * Throws if the new pods must not be created: an object that they need or that protects them could not be applied, or
-   * an old object could not be deleted.
+   * Throws if it is unsafe to create the workload's pods. There are two cases:
+   * - An object that the pods rely on, such as a Secret or a NetworkPolicy, could not be applied.
+   * - An old object could not be deleted.
    */
   #checkPrerequisites({ object }: Manifest): void {
     const isNeeded = (other: AnyObject) => uses(object, other) || (other.kind !== "Service" && selects(other, object));

@@ -31,8 +31,8 @@ export class LockLostError extends Error {
 }
 
 /**
- * Lease holder identities for a stop command and for a Git sync. A command that loses or takes over the lock uses them
- * to name the other party in its message.
+ * The Lease's `holderIdentity` for a stop command and for a Git sync. After a takeover, each command reads the other's
+ * identity to tell the user what happened.
  */
 export const stopHolder = "stop";
 export const sourceHolder = (source: string, shortCommit: string) => `source/${source}@${shortCommit}`;
@@ -40,12 +40,15 @@ export const sourceHolder = (source: string, shortCommit: string) => `source/${s
 const holderOf = (lease: AnyObject | undefined) => String(fieldOf(lease, "spec", "holderIdentity"));
 
 /**
- * The holder renews the Lease every `renewMs`, and writes only within `validMs` of its last renewal. A waiting deploy
- * treats the Lease as expired after `expiryMs` without a renewal. Each process measures these times on its own clock.
+ * The lock's timing. Each process measures these times on its own clock.
+ * - `renewMs`: how often the holder renews the Lease.
+ * - `validMs`: how long after a renewal the holder may write to the cluster.
+ * - `expiryMs`: how long without a renewal before a waiting deploy treats the Lease as expired.
  */
 const [renewMs, validMs, expiryMs] = [2000, 5000, 8000];
 /**
- * A holder loses the lock after blocking another deploy for this long, so that a stuck deploy cannot block its own fix.
+ * How long a deploy waits before it takes the lock from an active holder. Without this, a stuck deploy would block the
+ * deploy that fixes the problem.
  */
 const takeoverMs = 30_000;
 const [pollMs, timeoutMs] = [250, 120_000];

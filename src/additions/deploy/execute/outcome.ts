@@ -67,8 +67,8 @@ const statusesOf = ({ status }: Observed<Pod>) => [
 ];
 
 /**
- * Whether the pod's node has stopped responding. The kubelet sets Ready and ContainersReady to the same value, but the
- * node controller clears only Ready.
+ * Whether the pod's node has stopped responding. Such a pod is ContainersReady but not Ready: the kubelet sets both
+ * conditions together, but the node controller clears only Ready.
  */
 export function isOnLostNode({ spec, status }: Observed<Pod>): boolean {
   const isConditionTrue = (type: string) =>
@@ -142,8 +142,8 @@ async function hostPortOutcome(
 }
 
 /**
- * Polls `check` until the outcome is known. A possibly transient problem (`mayPass`) is returned only after it has
- * lasted for `transientMs`.
+ * Polls `check` until the outcome is known. A possibly transient problem (`mayBeTransient`) is returned only after it
+ * has lasted for `transientMs`.
  */
 export async function awaitOutcome(
   context: DeployContext,
@@ -185,8 +185,8 @@ export async function reportHostAndPortConflicts<T extends Workload>(
 }
 
 /**
- * Reports the volumes for an image's VOLUME paths whose data was missing when the workloads' current pods started. Only
- * the node can detect the loss, which it reports in an Event.
+ * Warns if a current pod started without the earlier data of one of its image's VOLUME paths. Only the node can detect
+ * this loss, and reports it in an Event.
  */
 export async function reportLostVolumes(context: DeployContext, workloads: readonly Workload[]): Promise<void> {
   for (const [namespace, namespaceWorkloads] of Map.groupBy(workloads, (each) => each.namespace)) {
@@ -259,7 +259,10 @@ export async function findLastingExit(context: DeployContext, manifest: Workload
   return exit && `${crashed?.name} exited (${exit.exitCode})`;
 }
 
-/** Whether the workload has run and exited with 0, so that applying it unchanged starts nothing. */
+/**
+ * Whether all of the workload's current pods have exited with code 0. Applying such a workload unchanged does not run
+ * it again.
+ */
 export async function isCompleted(context: DeployContext, manifest: Workload): Promise<boolean> {
   const pods = await currentPods(context, manifest);
   return typeof pods !== "string" && !("problem" in pods) && pods.every(hasCompleted);

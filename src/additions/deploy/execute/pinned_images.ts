@@ -56,8 +56,8 @@ export function recordedImages(workload: AnyObject): LastImages | undefined {
 }
 
 /**
- * The images that `stop` recorded. Empty if the workload has changed since the stop. The stop itself increments the
- * generation by one.
+ * Returns the images that `stop` recorded, or an empty list if the workload has changed since then. One extra
+ * generation is allowed, because the stop's own patch increments it.
  */
 function imagesBeforeStop({ object }: LiveObject): LastImages["containers"] {
   const recorded = recordedImages(object);
@@ -74,8 +74,10 @@ interface ImageSpec {
 const isPulledAtStart = ({ image, imagePullPolicy }: ImageSpec) => imagePullPolicy === "Always" && !image.includes("@");
 
 /**
- * Finds a reference to the image that a container ran. Returns "tagged" if the container's own reference still names
- * that image, "missing" if the node no longer has it, and "unknown" if the node cannot provide a reference.
+ * Finds a reference to the exact image that a container last ran. Instead of a reference, it may return:
+ * - "tagged": the container's tag still points to that image, so no pinning is needed.
+ * - "missing": the node no longer has the image.
+ * - "unknown": the node cannot provide a reference.
  */
 export async function findLastRunImage(
   inspect: InspectImage,
@@ -99,8 +101,8 @@ export async function findLastRunImage(
 
 /**
  * Returns a map from container name to the exact image that the container last ran. Includes only containers whose tag
- * now points to another image, or whose pull policy is Always. `imagesOfPods` returns the images of a workload that
- * still has pods.
+ * now points to another image, or whose pull policy is Always. If a workload still has pods, its images come from
+ * `imagesOfPods`. Otherwise they come from the annotation that `stop` wrote.
  */
 export async function pinnedImages(
   { report }: Pick<DeployContext, "report">,

@@ -33,8 +33,8 @@ const pullFailureReasons = /^(ErrImagePull|ImagePullBackOff|ErrImageNeverPull|In
  */
 const pullFinishedReasons = new RegExp(`^(${imagePulledReason}|CreateContainer|RunContainer)`);
 /**
- * The resource settings to try for the pull pod, in order. A quota may require requests and limits, but a LimitRange
- * may reject these values as too small.
+ * The resource settings to try for the pull pod, in order. Small explicit values come first, because a ResourceQuota
+ * may require them. The fallback sets none, because a LimitRange may reject those values as too small.
  */
 const resourceChoices = [{ requests: { cpu: "1m", memory: "8Mi" }, limits: { cpu: "250m", memory: "32Mi" } }, {}];
 
@@ -78,8 +78,8 @@ export async function pullImages(
 }
 
 /**
- * Returns the nodes on which the workload, or the workload that it replaces, has a ready pod. The new pod usually runs
- * on the same node, because its volumes are there.
+ * Returns the nodes that run a ready pod of the old version. If the workload is new (for example, renamed), the old
+ * pods are those that use the same volumes. The new pods usually run on these nodes, because the volumes are there.
  */
 function nodesWithReadyPods(
   spec: Spec,
@@ -156,6 +156,10 @@ function pullPod(workload: string, spec: Spec, nodeName: string | undefined, res
   };
 }
 
+/**
+ * Waits for the pull pod. Returns undefined on success, or the reason why the pull was not attempted. Throws if the
+ * pull fails.
+ */
 async function awaitPull({ api, clock, signal }: DeployContext, path: string): Promise<string | undefined> {
   const startMs = clock.monotonicMs();
   for (;;) {

@@ -13,9 +13,10 @@ export interface Progress {
 }
 
 /**
- * Returns the record to store at the current progress. It equals `planned`, except that objects with a pending step,
- * and services whose workload is pending, keep their entries from `before`. An object that has not been created yet is
- * listed without a UID.
+ * Returns the record to store for the progress so far. It is the `planned` record, with these corrections:
+ * - An object keeps its entry from `before` while its step is pending.
+ * - A service keeps its entry from `before` while its workload's step is pending.
+ * - An object that has not been created yet has no UID.
  */
 export function recordForProgress(
   before: DeploymentRecord | undefined,

@@ -12,13 +12,16 @@ import { isStatusCurrent, replicaCountsOf } from "../workload_status.ts";
 import { awaitOutcome, findLastingExit, hasExitedContainer, workloadOutcome } from "./outcome.ts";
 
 const [progressMessageDelayMs, defaultTimeoutMs] = [5000, 5 * 60_000];
-/** How long a new version may crash, for example until its database is up, before the wait for its rollout ends. */
+/**
+ * How long to tolerate crashes of the new version before giving up on the rollout. A service may crash at first, for
+ * example until its database is up.
+ */
 const crashGraceMs = 30_000;
 const replacementTimeoutMs = 30_000;
 
 /**
- * Whether all pods have the current version. Terminating pods do not count, because they get no new connections. A Job
- * always passes, because a changed Job is replaced.
+ * Whether all pods have the current version. Terminating pods do not count, because they get no new connections. Always
+ * true for a Job, because a changed Job is deleted and re-created.
  */
 function hasOnlyCurrentPods(workload: AnyObject | undefined): boolean {
   if (workload === undefined || workload.kind === "Job") return true;
@@ -26,7 +29,10 @@ function hasOnlyCurrentPods(workload: AnyObject | undefined): boolean {
   return isStatusCurrent(workload) && total === updated;
 }
 
-/** Fields whose change does not alter what the pods do: the replica count, and the annotations for routing labels. */
+/**
+ * Matches the fields that do not affect how the pods behave: the replica count, and the annotations that hold Traefik
+ * or Caddy labels.
+ */
 const harmlessFieldPattern = /^spec\.(replicas$|template\.metadata\.annotations\W+(traefik\.|caddy))/;
 
 /** Whether the workload's pods are already of the version that the plan applies. */
@@ -64,7 +70,7 @@ export async function waitForRollout(
   );
 }
 
-/** Waits briefly until a rolling update has stopped the old pods, and reports a note if it has not. */
+/** Waits up to 30 s for a rolling update to stop the old pods. Reports a note if they are still running. */
 export async function awaitReplacement(context: DeployContext, workload: Manifest): Promise<void> {
   const { kind, namespace, name } = workload;
   const check = async () => {

@@ -32,8 +32,8 @@ export async function runGroups(context: DeployContext, groups: RunPlan["groups"
   const [stops, starts] = [steps.filter(({ type }) => type === "stop"), steps.filter(({ type }) => type === "start")];
   const stopFailures = await runSteps(stops, (step, earlier) => dependsOn(earlier, step), perform);
   context.signal?.throwIfAborted();
-  // A failed stop may have partly taken effect, so that service is still started. Only services whose stop was skipped
-  // are not started.
+  // Start a service even if its stop failed, because the stop may have partly taken effect. If its stop was skipped,
+  // the service is still running and needs no start.
   const skippedTargets = stopFailures.flatMap(({ step, isSkipped }) => (isSkipped ? [step.target] : []));
   const startsToRun = starts.filter(({ target }) => !skippedTargets.includes(target));
   const startFailures = await runSteps(startsToRun, dependsOn, perform);

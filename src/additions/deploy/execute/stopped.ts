@@ -36,7 +36,10 @@ export interface Resumption {
   readonly field: FieldChange;
 }
 
-/** Returns the patch that removes the fields that a stop added, or undefined if the workload was not stopped. */
+/**
+ * Returns the change that resumes a stopped workload after its manifest is re-applied. The change removes the fields
+ * that `stopPatch` added. Returns undefined if the workload was not stopped.
+ */
 export function resumptionOf(live: AnyObject): Resumption | undefined {
   if (live.kind === "Job" && stoppedBy(live) === "suspend")
     return { patch: { spec: { suspend: false } }, field: { path: "spec.suspend", before: "true", after: "false" } };
@@ -61,11 +64,13 @@ export function stopPatch(live: AnyObject): AnyObject | undefined {
     return { metadata: { annotations }, spec: { replicas: 0 } };
   }
   if (live.kind === "Job") return { spec: { suspend: true } };
+  // A DaemonSet cannot be scaled to zero, so give it a node selector that matches no node.
   return { spec: { template: { spec: { nodeSelector: { [stoppedKey]: "true" } } } } };
 }
 
 /**
- * Returns the patch that undoes `stopPatch` when no manifest is available, or undefined if the workload is not stopped.
+ * Returns the patch that fully undoes `stopPatch`, or undefined if the workload is not stopped. Unlike
+ * `resumeChangeFor`, it also restores the replica count, so no manifest needs to be applied.
  */
 export function startPatch(live: AnyObject): unknown {
   if (live.kind !== "Deployment") return resumptionOf(live)?.patch;

@@ -70,8 +70,8 @@ async function findOldWriter(
   );
   const writers = items.filter((pod) => !isFinished(pod) && sharesData(dataOf(pod), data));
   const isOwn = (pod: AnyObject) => live !== undefined && isOwnedBy(pod, live);
-  // A pod on an unreachable node stays in Terminating indefinitely. If the workload already has a running replacement
-  // pod, its own old pods do not block an update.
+  // Ignore the workload's own old pods if a replacement pod is already running. Otherwise an old pod on an unreachable
+  // node, which stays in Terminating indefinitely, would block every update.
   const hasSuccessor = writers.some((pod) => isOwn(pod) && !isTerminating(pod) && phaseOf(pod) === "Running");
   for (const pod of writers) {
     if (hasSuccessor && isOwn(pod)) continue;
@@ -83,6 +83,7 @@ async function findOldWriter(
 /** Whether the pod's controller was deleted, stopped or changed, so that the pod will be deleted shortly. */
 async function isAboutToStop({ api }: DeployContext, pod: AnyObject, data: readonly string[]): Promise<boolean> {
   let object = pod;
+  // Follow the controller references up at most two levels, as from a pod to its ReplicaSet and then its Deployment.
   for (const _ of ["ReplicaSet", "Deployment"]) {
     const reference = [object.metadata?.ownerReferences].flat().find((one) => fieldOf(one, "controller") === true);
     const kind = controllerKinds.find((one) => one.kind === fieldOf(reference, "kind"));

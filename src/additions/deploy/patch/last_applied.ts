@@ -13,8 +13,8 @@ export function withLastApplied(object: AnyObject): AnyObject {
 }
 
 /**
- * Returns the object as it is stored in the last-applied annotation: without that annotation. `annotations` is always
- * present, even if empty.
+ * Returns the object without the last-applied annotation. This is the form that kubectl records, so `annotations` is
+ * always present, even if empty.
  */
 export function withoutLastApplied(object: AnyObject): AnyObject {
   const { [lastAppliedAnnotation]: _, ...annotations } = object.metadata?.annotations ?? {};

@@ -5,9 +5,11 @@ type Values = Record<string, unknown>;
 const sourceOf = ({ valueFrom }: Values) => (isRecord(valueFrom) ? Object.keys(valueFrom).join() : "value");
 
 /**
- * Returns the last applied configuration, adjusted for environment variables whose source (`value` or `valueFrom`) was
- * changed in the live object. Each such variable gets its live form, so that a three-way patch removes the live source.
- * Otherwise the patched variable would have two sources, which is invalid.
+ * Adjusts the last applied configuration (`original`) for environment variables whose source was changed in the live
+ * object, for example from `value` to `valueFrom`.
+ *
+ * Each such variable is copied from the live object into the result. A three-way patch then removes `valueFrom` when it
+ * restores `value`. Without this step, the variable would have both fields, which is invalid.
  */
 export function withSwitchedVariables(original: Values | undefined, current: Values): Values | undefined {
   const merge = (old: unknown, live: unknown, key: string): unknown => {

@@ -85,7 +85,8 @@ function addListPatch(
   const managedItems = items(currentValue).filter(isManaged);
   const hasDuplicates = (list: readonly Values[]) =>
     new Set(list.map((item) => item[patchMergeKey])).size < list.length;
-  // Replace a list with duplicate merge keys, such as ports that differ only in protocol. A merge would keep only one.
+  // If several items have the same merge key, replace the entire list, because a merge would collapse them into one
+  // item. An example is two ports that differ only in protocol.
   if ([items(wanted), items(before), managedItems].some(hasDuplicates)) {
     const isCurrent = (item: Values, at: number) =>
       threeWayPatch(items(before)[at], item, managedItems[at] ?? {}, itemType) === undefined;

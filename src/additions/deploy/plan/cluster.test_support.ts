@@ -32,7 +32,7 @@ export interface Version extends PlanOptions {
   readonly manifests?: readonly string[];
   readonly name?: string;
   readonly namespace?: string;
-  /** The node on which the command runs (default: none, as on a laptop). */
+  /** The node on which the deploy command runs. By default it runs outside the cluster, as on a laptop. */
   readonly node?: string;
   readonly directory?: string;
   /** File contents by path in the project. The content "large" stands for a file that is too large to copy. */
@@ -57,6 +57,7 @@ export class Cluster {
       if (this.isForbidden(request)) throw new StatusError(403, "Forbidden", path);
       if (method === "POST") return this.put(`${path}/${anyObject(body).metadata?.name}`, anyObject(body));
       if (method === "PUT") return this.put(path, anyObject(body));
+      // Only list requests have a `limit` parameter.
       if (!query.some(([name]) => name === "limit"))
         return this.objects.get(path) ?? Promise.reject(new StatusError(404, "NotFound", path));
       const selector = parseLabelSelector(query.find(([name]) => name === "labelSelector")?.[1] ?? "");
@@ -97,6 +98,7 @@ export class Cluster {
       this.objects.set(path, { ...object, metadata: { ...object.metadata, uid: `uid-${++this.#uids}` } });
   }
 
+  /** Adds the PVC that a node would create for a VOLUME path in the service's Dockerfile. */
   addImageVolume(service: string, path: string): void {
     const volume = { namespace: "shop", project: "shop", service, path, slot: "a", node: "n1", dockerVolume: "v" };
     const labels = { [composeProjectLabel]: "shop", [imageVolumeKey]: "true" };
@@ -192,13 +194,13 @@ async function project(version: Version): Promise<Bundle> {
   return { ...composeBundle(composed, namespace, "compose.yaml"), projectName: name };
 }
 
-/** One step of a test scenario (a "history"): a version to deploy, or a function that changes the cluster. */
+/** One step of a test scenario: a version to deploy, or a function that changes the cluster. */
 export type HistoryStep = Version | ((cluster: Cluster) => void);
 export const down: HistoryStep = (cluster) => cluster.down();
 export const restoreFromBackup: HistoryStep = (cluster) => cluster.renewUids();
 export const dropDeploymentRecords: HistoryStep = (cluster) => cluster.dropRecords();
 
-/** Runs the steps of `history` in order, and returns the plan of the last deploy. */
+/** Runs the steps of `scenario` in order, and returns the plan of the last deploy. */
 export async function planAfter(history: readonly HistoryStep[], cluster = new Cluster()): Promise<Plan> {
   let plan: Plan | undefined;
   for (const event of history)

@@ -25,11 +25,10 @@ export interface Comparison {
   /** The new objects, rewritten to mount the PVCs and host directories that already hold the app's data. */
   readonly bundle: Bundle;
   readonly options: PlanOptions;
-  /** The manifests to apply. */
   readonly selected: readonly Manifest[];
-  /** One entry for each service in the bundle, whether or not it is selected. */
+  /** The changes to all services in the bundle, including services that this deploy does not apply. */
   readonly services: readonly ServiceChange[];
-  /** The entries of `services` whose manifest is in `selected`. */
+  /** The changes to the services that this deploy applies. */
   readonly changes: readonly ServiceChange[];
   readonly liveOf: (manifest: Manifest) => LiveObject | undefined;
 }
@@ -49,8 +48,8 @@ export const titleOfService = ({ project }: Bundle, { name, workload }: Recorded
   project !== undefined || name === workload ? name : `${workload}/${name}`;
 
 /**
- * Returns the services in the new files. For a Compose project, adds what the Compose conversion found out about each
- * service's volumes and variables.
+ * Returns the services in the new files. Compose services also get details that their manifests lack, such as the
+ * source of each volume and the interpolated variables.
  */
 function nextServices({ manifests, services }: Bundle, { objects }: Observed) {
   const keys = new Set(manifests.map(targetKey));
@@ -93,8 +92,8 @@ export function serviceChanges(observed: Observed, bundle: Bundle): ServiceChang
   const removedServices = previousServices.filter(
     (one) => !all.some(({ next }) => isSame(one, next)) && !isDeclared(bundle, one.name),
   );
-  // The record also lists services that an earlier deploy removed. If such a service's workload is gone, treat a
-  // service with that name as new, so that it is checked for being a rename of another service.
+  // The record also lists services that an earlier deploy removed. Such an entry counts only if its workload still
+  // exists. Otherwise a service that reuses the name is treated as new, and goes through rename detection.
   const existedBefore = ({ manifest, next }: (typeof all)[number]) =>
     previousServices.some(
       (one) => isSame(one, next) && (!one.isRemoved || objects.some((live) => targetKey(live) === targetKey(manifest))),

@@ -24,7 +24,9 @@ const dbWithStrategy = (image: string, type = "Recreate") => ({
 
 /**
  * Each case has a title, a sequence of deploys, and the expected steps of the last plan. Steps that apply ClusterIP
- * Services, NetworkPolicies or PVCs are omitted.
+ * Services, NetworkPolicies or PVCs are omitted. For a Compose service "web", "web-published" is its LoadBalancer
+ * Service, "web-routes" its Ingress and "web-networks" its NetworkPolicy. A "close" step removes a Service's old port
+ * before the new port opens.
  */
 const cases: [string, HistoryStep[], string[]][] = [
   ["a manifest's new image", [dbWithStrategy("app:1"), dbWithStrategy("app:2")], ["pull db", "apply db"]],
@@ -147,6 +149,7 @@ test.each(pruneCases)("decides whether to prune %s", async (_, change, reason) =
   }
 });
 
+// A deployment record is a ConfigMap that describes an app's last deploy.
 test("an unchanged deploy writes nothing, and reads only deployment records outside its namespace", async () => {
   const cluster = new Cluster();
   const version = {

@@ -29,6 +29,8 @@ export function planDeploy(observed: Observed, originalBundle: Bundle, options: 
   const { bundle: bundleWithKeptData, notes } = keepData(observed, originalBundle);
   const bundle = withRollingUpdates(observed, bundleWithKeptData);
   const comparison = compare(observed, bundle, originalBundle, options);
+  // Leftovers are the app's live objects that are not in the new files. Orphans are the leftovers that are deleted only
+  // if pruning is enabled.
   const leftovers = leftoversOf(comparison);
   const { superseded, closed, environments, orphans } = leftovers;
 
@@ -36,6 +38,7 @@ export function planDeploy(observed: Observed, originalBundle: Bundle, options: 
   const removal = removalSteps(observed, [...superseded, ...closed, ...prunable, ...environments], comparison.selected);
   const removals = removal.steps.filter((step) => step.type === "delete");
   const pruned = prunable.filter((one) => removals.some(({ target }) => target === one));
+  // A handover lists the old objects that must be deleted before new workloads can use their data or ports.
   const handovers = [dataHandover(comparison, leftovers, pruned), portHandover(comparison, leftovers, pruned)];
   const steps = orderedSteps(
     comparison,
@@ -83,8 +86,8 @@ function compare(
   originalBundle: Bundle,
   { only, ...options }: PlanOptions,
 ): Comparison {
-  // Evaluate the `only` filter on the original manifests, because it matches PVC names from before `keepData` renamed
-  // them.
+  // Evaluate the `only` filter on the original manifests, because `reuseExistingVolumes` may have renamed PVCs. `given`
+  // is the object as it was read from its file, so it is the same in both bundles.
   const chosen = new Set(originalBundle.manifests.filter((one) => only?.(one) !== false).map((one) => one.given));
   const selected = bundle.manifests.filter((one) => chosen.has(one.given));
   const services = serviceChanges(observed, bundle);

@@ -36,9 +36,9 @@ export function onlyRenamesHost(next: AnyObject, live: AnyObject, domain: string
 }
 
 /**
- * Returns a copy of `next` with the ports and routes closed that are not yet open in `live`. The object is restricted
- * rather than deleted, because deleting it would lose any authentication or allow-list settings that a user added to
- * it.
+ * Returns a copy of `next` that exposes only the ports and routes that are already open in `live`. The caller applies
+ * this copy instead of deleting the live object, which may have authentication or allow-list settings that a user
+ * added.
  */
 export function withoutOpenings(next: AnyObject, live: AnyObject): AnyObject {
   const opens = (fields: object) => opensPortOrRoute(withSpec(next, fields), live);

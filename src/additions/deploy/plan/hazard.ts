@@ -14,7 +14,7 @@ export type HazardKind =
   | "restriction"
   /** An object would be taken over from another project, deployment or Git source. */
   | "owner"
-  /** A Secret or ConfigMap (or a key in one) that a workload needs would be missing. */
+  /** A workload would be missing a Secret, ConfigMap or key that it needs. */
   | "in-use";
 
 export interface Hazard {
@@ -24,8 +24,8 @@ export interface Hazard {
   /** Describes the risk. It names the affected data, and never contains a secret value. */
   readonly message: string;
   /**
-   * Tells the user how to avoid the risk. The CLI and the web console each append their own instructions for confirming
-   * it.
+   * Tells the user how to avoid the risk. The CLI and the web console each append instructions for how to proceed
+   * anyway.
    */
   readonly remedy: string;
 }

@@ -21,8 +21,8 @@ const newDb = {
 
 /**
  * Each case has a title, a sequence of deploys, and the PVCs or host paths (with their node) that the pods mount
- * afterwards. A "key" is a volume's key in the Compose file, and the "record" is the stored description of the previous
- * deploy. "Laptop" and "server" are where the deploy command runs: outside the cluster or on a node.
+ * afterwards. The "record" is the stored description of the previous deploy. A deploy from a server runs on a cluster
+ * node, and a deploy from a laptop runs outside the cluster.
  */
 const cases: [string, HistoryStep[], string[]][] = [
   ["a renamed key with the volume's name", [withNamedVolume, withRenamedVolumeKey], ["data"]],

@@ -1,7 +1,9 @@
 /**
- * Rewrites a converted Compose project so that each volume keeps using its existing data. This is needed because the
- * conversion derives PVC names from volume keys and service names, which can change, and chooses between a PVC and a
- * host directory based on where the command runs.
+ * Rewrites a converted Compose project so that each volume keeps using its existing data. The conversion alone does not
+ * ensure this, for two reasons:
+ * - It derives PVC names from volume keys and service names, which can change.
+ * - It chooses between a PVC and a host directory based on where the command runs.
+ *
  * A mount's `identity` is the data that the Compose file refers to (a named volume, an anonymous volume or a bind
  * source). Its `backing` is where the cluster stores that data. An "image volume" is the PVC that a node creates for a
  * VOLUME path of an image. The "record" is the stored description of the previous deploy.
@@ -119,7 +121,8 @@ function keepRunningTemplate({ objects }: Observed, manifest: Manifest, changes:
 
 /**
  * Keeps the Recreate strategy for a service with image volumes, because a rolling update would give the new pod empty
- * volumes. The node sets that strategy, but an apply would remove it if the previous manifest had also set it.
+ * volumes. Normally the node sets Recreate on the live Deployment. But if the previous manifest had a strategy and the
+ * new manifest has none, the apply would delete the field.
  */
 function keepRecreateStrategy({ objects }: Observed, manifest: Manifest, changes: readonly ServiceChange[]): Manifest {
   const live = findIn(objects, "Deployment", manifest.namespace, manifest.name);
@@ -241,8 +244,8 @@ class DataLocator {
     { manifest, next }: ServiceChange,
     { identity, path, backing }: RecordedMount,
   ): Backing | undefined {
-    // If the generated PVC already exists, keep using it: a project without a record may have listed the path in an
-    // earlier deploy.
+    // If a PVC with the generated name exists, keep using it instead of the image volume. An earlier deploy may have
+    // created it without writing a record.
     const hasClaim = backing.type === "claim" && this.#findClaim(backing.name) !== undefined;
     if (identity?.type !== "anonymous" || hasClaim || replicasOf(manifest.object) > 1) return undefined;
     const { namespace, project } = this.#bundle;
@@ -253,9 +256,10 @@ class DataLocator {
   }
 
   /**
-   * Returns the backing with a different PVC name if the generated name already belongs to another volume. If the files
-   * no longer mount that other volume, its PVC is reused, as when a volume becomes external. Two bind mount sources
-   * never share a PVC.
+   * Adds a numeric suffix to the generated PVC name if another volume already uses that name.
+   *
+   * If the files no longer mount the other volume, the name is reused instead. This keeps the data when a volume
+   * becomes external, for example. However, a bind mount never reuses the PVC of another bind mount.
    */
   #withUnusedClaimName(identity: DataIdentity, backing: Backing & { type: "claim" }): Backing {
     const findDataOnClaim = (name: string) =>

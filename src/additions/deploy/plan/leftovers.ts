@@ -1,5 +1,6 @@
 /**
  * Classifies the live objects of a deployment that are not in its new files, and decides which of them may be deleted.
+ * A deployment is a Compose project or a named set of manifests, and its record lists the objects that it has applied.
  */
 
 import { environmentLabel } from "../../wherry_api/deploy/compose_label.ts";
@@ -100,7 +101,10 @@ const prunableKinds: Readonly<Record<string, readonly string[]>> = {
   "rbac.authorization.k8s.io": ["ClusterRole", "ClusterRoleBinding", "Role", "RoleBinding"],
 };
 
-/** Returns why the orphan must not be pruned, worded to follow "it is kept, because". Undefined if it may be pruned. */
+/**
+ * Returns the reason why the orphan must not be pruned, or undefined if it may be pruned. The reason completes the
+ * sentence "it is kept, because ...".
+ */
 export function whyNotPruned({ observed, bundle, options }: Comparison, orphan: LiveObject): string | undefined {
   const { kind, object } = orphan;
   if (!prunableKinds[kind.group]?.includes(kind.kind)) return "deleting it could delete data";
@@ -119,8 +123,8 @@ export function whyNotPruned({ observed, bundle, options }: Comparison, orphan: 
     );
   if (foreignManager !== undefined) return `${foreignManager} has applied it since`;
   const entry = (isSource ? options.previous : observed.record?.objects)?.find((one) => keyOf(one) === key);
-  // A Compose project never adopts objects that lack its label, so every object from its previous deploy is safe to
-  // prune.
+  // Every object from a Compose project's previous deploy is safe to prune. Unlike plain manifests, a project never
+  // adopts an existing object that lacks the project's label.
   if (bundle.project !== undefined && entry !== undefined) return undefined;
   const isCreated = entry !== undefined && !entry.isAdopted && entry.uid !== undefined && entry.uid === uid;
   return isCreated && (isSource || appliers.length > 0) ? undefined : "this deployment did not create it";

@@ -1,7 +1,7 @@
 /**
- * Keeps the old pods of a Compose service reachable during a rolling update that changes the container port. Each
- * version gives its port the same name. Once the port number has changed, the Services and the NetworkPolicy refer to
- * the port by that name.
+ * Keeps the old pods of a Compose service reachable during a rolling update that changes the container port. Old and
+ * new pods use the same port name, `imagePortName`. When the port number changes, the Services and the NetworkPolicy
+ * switch from the number to that name, so they match both versions.
  */
 import type { AnyObject } from "../../../client/rest/object.ts";
 import { isRecord, listAt } from "../../../lib/record.ts";
@@ -16,7 +16,10 @@ const namedPortOf = (workload: AnyObject) =>
   containerPorts(workload).find(({ name }) => name === imagePortName)?.containerPort;
 const isTcp = ({ protocol = "TCP" }: { readonly protocol?: unknown }) => protocol === "TCP";
 
-/** Names the workload's port, if `ports` has exactly one number and no port has the name yet. */
+/**
+ * Gives the workload's container port the name `imagePortName`. Does nothing unless `ports` contains exactly one number
+ * and that name is still unused.
+ */
 export function withNamedPort(workload: Manifest, ports: readonly unknown[]): Manifest {
   const [containerPort] = ports;
   if (ports.length !== 1 || typeof containerPort !== "number" || namedPortOf(workload.object) !== undefined)
@@ -24,7 +27,8 @@ export function withNamedPort(workload: Manifest, ports: readonly unknown[]): Ma
   const object = structuredClone(workload.object);
   const [container] = podTemplateOf(object)?.spec.containers ?? [];
   const listed = containerPorts(object).filter((one) => one.containerPort === containerPort);
-  // A patch identifies a port by its number, so it could name a UDP port of the same number instead.
+  // Skip the port if UDP uses the same number. A strategic merge patch identifies ports only by number, so it might put
+  // the name on the UDP port.
   if (container === undefined || !listed.every(isTcp)) return workload;
   const named = { name: imagePortName, containerPort, protocol: "TCP" };
   if (listed[0] !== undefined) Object.assign(listed[0], named);
@@ -32,7 +36,10 @@ export function withNamedPort(workload: Manifest, ports: readonly unknown[]): Ma
   return { ...workload, object };
 }
 
-/** Makes a Service or a NetworkPolicy of one of `workloads` use the port's name, if the port has changed. */
+/**
+ * Rewrites a Service or NetworkPolicy to refer to its workload's port by name. This starts when the port number first
+ * changes, and continues in later deploys.
+ */
 export function withNamedTargets({ objects }: Observed, workloads: readonly Manifest[], manifest: Manifest): Manifest {
   if (!isKind(manifest, "Service", "NetworkPolicy")) return manifest;
   const liveOf = ({ kind, namespace, name }: Manifest) => findIn(objects, kind.kind, namespace, name)?.object;
@@ -44,7 +51,8 @@ export function withNamedTargets({ objects }: Observed, workloads: readonly Mani
 
   const key = isKind(manifest, "Service") ? "targetPort" : "port";
   const targets = (object: AnyObject, port: unknown) => tcpPortEntries(object).some((one) => one[key] === port);
-  // If the old port stays in use, the new port does not replace it.
+  // If the manifest still refers to the old port, the new port is an addition rather than a replacement, so keep the
+  // numbers.
   if (oldPort !== newPort && targets(manifest.object, oldPort)) return manifest;
   const pods = objects.filter((one) => isKind(one, "Pod") && isActive(one) && selects(live, one.object));
   const canSwitch = targets(live, oldPort) && pods.every(({ object }) => namedPortOf(object) !== undefined);

@@ -23,16 +23,17 @@ export interface Observed {
   /** The records of other deployments. */
   readonly others: readonly DeploymentRecord[];
   /**
-   * Every object listed in the files or in the record. Also includes, from the namespaces of those objects, all
-   * workloads, pods, PVCs, Services, Ingresses and NetworkPolicies, and the Secrets and ConfigMaps with the project's
-   * label.
+   * The live objects that the planner needs:
+   * - every object that the files or the record list;
+   * - all workloads, pods, PVCs, Services, Ingresses and NetworkPolicies in the same namespaces;
+   * - the Secrets and ConfigMaps in those namespaces that have the project's label.
    */
   readonly objects: readonly LiveObject[];
   /** The workloads and claims of other namespaces. They are read only if the files add data that could be shared. */
   readonly elsewhere?: readonly LiveObject[] | undefined;
   /**
-   * The kinds and namespaces that the caller may not list. An object is not deleted if one of these unreadable
-   * workloads could be using it.
+   * The kinds that the caller may not list, each with its namespace. If pods cannot be listed, the planner deletes
+   * nothing that a pod might use.
    */
   readonly unreadable: readonly Pick<Target, "kind" | "namespace">[];
 }
@@ -42,15 +43,17 @@ export type Step =
   /** Pulls the workload's images while the old version still runs. A failure aborts the deploy. */
   | { readonly type: "pull"; readonly manifest: Manifest }
   /**
-   * Applies a Service or an Ingress with its old port or route removed and the new one still closed. A later `apply`
-   * step opens the new one. If the workloads behind it are already up to date, that `apply` step runs instead of this
-   * step.
+   * Removes an old port or route from a Service or an Ingress, without opening its replacement yet. A later `apply`
+   * step opens the replacement. If the backend workloads are already up to date, the `apply` step runs right away
+   * instead.
    */
   | { readonly type: "close"; readonly manifest: Manifest }
   /**
-   * Creates or patches an object. A workload first waits for its `depends_on` conditions, and until no pod of a deleted
-   * workload uses its volumes. An object that cannot be patched, such as a Job, is replaced. A Service or an Ingress is
-   * applied only after the workloads in `publishes` are fully rolled out.
+   * Creates or patches an object. An object that cannot be patched, such as a Job, is replaced.
+   *
+   * For a workload, the step first waits until the `depends_on` conditions are met and the pods of deleted workloads
+   * have released the volumes. For a Service or an Ingress, it first waits for the rollout of the workloads that the
+   * object exposes (`publishes`).
    */
   | { readonly type: "apply"; readonly manifest: Manifest; readonly publishes?: readonly Manifest[] | undefined }
   /**
@@ -63,7 +66,7 @@ export type Step =
 
 export interface KeptObject {
   readonly object: ObjectRef;
-  /** Why the object is not deleted, worded to follow "it is kept, because". */
+  /** The reason why the object is not deleted. It completes the sentence "it is kept, because ...". */
   readonly reason: string;
 }
 
@@ -97,8 +100,8 @@ export interface PlanOptions {
    */
   readonly prunes?: boolean | undefined;
   /**
-   * The text that tells the user how to enable `prunes`, used in hazard messages (default: names the flag or the Git
-   * source's setting).
+   * The instruction for enabling pruning that hazard messages show. By default, they mention `--remove-orphans` or the
+   * Git source's setting.
    */
   readonly howToPrune?: string | undefined;
   /** The IDs of the hazards that the user has confirmed. */
@@ -135,7 +138,7 @@ export interface RemovalRequest {
    * re-created.
    */
   readonly keepsAttached?: boolean | undefined;
-  /** Also deletes the saved files and variables, and the record. */
+  /** Whether Wherry forgets the app entirely, by also deleting its record and its stored source files and variables. */
   readonly forgets?: boolean | undefined;
   /** The IDs of the hazards that the user has confirmed. */
   readonly allow?: readonly string[] | undefined;

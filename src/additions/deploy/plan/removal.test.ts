@@ -92,6 +92,7 @@ const project = [
   ingress("web-routes", ["web"]),
 ];
 
+/** Builds a deployment record: the stored description of an app's last deploy. */
 const recordOf = (objects: LiveObject[], fields: Partial<DeploymentRecord> = {}): DeploymentRecord => ({
   version: 1,
   id: { type: "compose", name: "shop", namespace: "shop" },

@@ -1,6 +1,7 @@
 /**
  * Plans the removal of an app for `compose down`, `delete -f` and the web console. Does no I/O. The "record" is the
- * stored description of a deployment, and "saved files" are the copy of its source files in a Secret.
+ * stored description of a deployment, and "saved files" are the copy of its source files in a Secret. A request with
+ * `forgets` removes the app for good, including its saved files.
  */
 import type { AnyObject } from "../../../client/rest/object.ts";
 import { replicatedDriver } from "../../../kinds/storage/replicated.ts";
@@ -119,7 +120,10 @@ function attachedObjects({ request, objects, project, workloads, isEntireProject
   };
 }
 
-/** Returns the saved-files Secret of each named set of manifests whose last workload is being removed. */
+/**
+ * For apps that were deployed from plain manifests, returns the Secrets with their saved files. An app's Secret is
+ * included only if all of its workloads are being removed.
+ */
 function savedFilesSecrets({ request, objects, project, workloads }: Scope, { others }: Observed): LiveObject[] {
   if (!request.forgets || project !== undefined) return [];
   return ofKinds(objects, "Secret").filter(({ object }) => {
@@ -150,9 +154,9 @@ const isExternal = ({ backing }: Mount) => backing.type === "claim" && backing.i
 const mountsIn = (services: readonly RecordedService[] = []) => services.flatMap(({ mounts }) => mounts);
 
 /**
- * Returns the mounts in the Compose files that refer to the PVC's data. A mount matches by the PVC's name, or by the
- * data identity that the record has for the PVC. The name alone is not enough, because a PVC keeps its name when its
- * volume key or its service is renamed.
+ * Returns the mounts in the Compose files that refer to the PVC's data. A mount matches if it has the PVC's name, or if
+ * the record maps its Docker volume or bind source (`identity`) to the PVC. The second check is needed because a PVC
+ * keeps its old name when a volume key or service is renamed.
  */
 function declarationsOf({ request, record }: Scope, claim: LiveObject): Mount[] {
   const identities = mountsIn(record?.services)
@@ -210,8 +214,8 @@ function goesToTrash(claim: AnyObject): boolean {
 }
 
 /**
- * Returns a hazard (a risky change that the user must confirm) if a Git source manages the deleted objects. This
- * mistake is easy to make, because a local checkout often has the same project name as production.
+ * Returns a hazard (a risky change that the user must confirm) if a Git source manages the deleted objects. It is easy
+ * to delete such objects by accident, because a local checkout often has the same project name as production.
  */
 function sourceHazards({ record, others }: Observed, deleted: readonly LiveObject[]): Hazard[] {
   const keys = new Set(deleted.map((one) => keyOf(refOf(one))));
@@ -229,7 +233,10 @@ function sourceHazards({ record, others }: Observed, deleted: readonly LiveObjec
   });
 }
 
-/** Rejects the removal if the objects belong to another project with the same label, such as my_app and my-app. */
+/**
+ * Rejects the removal if the objects belong to another project. This can happen because names such as my_app and my-app
+ * have the same label value.
+ */
 function otherProjectProblems({ record, others }: Observed, { project, namespace }: RemovalRequest): string[] {
   if (project === undefined) return [];
   return [...(record === undefined ? [] : [record]), ...others]
@@ -247,7 +254,8 @@ function nextRecord({ request, record, objects }: Scope, deleted: readonly LiveO
   const stillExists = (workload: string, mount: Mount) => {
     const { type } = mount.backing;
     if (type === "imageVolume") return claims.some(({ object }) => imageVolumeOf(object)?.service === workload);
-    // A host directory is never deleted, so it stays in the record until the user removes the volumes at that path.
+    // Wherry never deletes a host or NFS directory. Keep a writable mount in the record, unless the request deletes
+    // volumes and covers this mount path.
     if (type === "hostPath" || type === "nfs")
       return (
         mount.isWritable &&

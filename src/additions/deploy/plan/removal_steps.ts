@@ -21,9 +21,11 @@ const isNeededBy = (object: AnyObject, user: AnyObject) => uses(user, object) ||
  * Returns the steps that delete the candidates, and the candidates that must be kept. A candidate is kept if a
  * remaining workload uses it, or if it selects a remaining workload.
  *
- * `applied` lists the manifests that the same plan applies first. A Service or NetworkPolicy is not kept merely because
- * it selects one of those workloads. If `releasesClaims` is set, PVCs lose their owner references to deleted objects.
- * Otherwise an object that owns PVCs is kept.
+ * `applied` lists the manifests that the plan applies before these steps. Selecting an applied workload is not a reason
+ * to keep a Service or NetworkPolicy.
+ *
+ * By default, a candidate that owns PVCs is kept. If `releasesClaims` is set, the PVCs' owner references are removed
+ * instead, and the candidate is deleted.
  */
 export function removalSteps(
   observed: Observed,
@@ -114,15 +116,15 @@ function whyNeeded(
   const unchanged = withoutDependents(current, objects.filter(isApplied));
   const selectedWorkload = unchanged.find((one) => selects(object, one.object));
   if (selectedWorkload !== undefined) return `it applies to ${titleOf(selectedWorkload)}`;
-  // Count the current pods of an updated workload as users, because its rollout may stall and they must be able to
-  // restart.
+  // The old pods of an updated workload still count as consumers. The rollout may stall, and those pods must then be
+  // able to restart.
   const user = [...unchanged, ...current.filter((one) => !isApplied(one))].find((one) => uses(one.object, object));
   return user && `${titleOf(user)} uses it`;
 }
 
 /**
- * Whether the object is a finished pod or an old ReplicaSet, and therefore does not count as a user of `needed`. Always
- * false if `needed` is a Compose service's environment Secret, because a rollback needs that Secret.
+ * Whether the object is a finished pod or an old ReplicaSet, and therefore does not count as a consumer of `needed`.
+ * Always false if `needed` is a Compose service's environment Secret, because a rollback needs that Secret.
  */
 function isObsoleteUser({ object }: LiveObject, needed: AnyObject): boolean {
   if (needed.metadata?.labels?.[environmentLabel] !== undefined) return false;
@@ -150,8 +152,8 @@ function dependentsFirst(workloads: readonly LiveObject[]): readonly LiveObject[
 }
 
 /**
- * Returns the objects whose steps must succeed before `target` is deleted. For example, a NetworkPolicy is deleted only
- * after the pods that it protects and their Ingresses.
+ * Returns the objects whose steps must succeed before `target` is deleted. For example, a NetworkPolicy must stay until
+ * the Ingresses and the protected pods are gone.
  */
 function prerequisites(
   target: LiveObject,

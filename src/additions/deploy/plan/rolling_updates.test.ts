@@ -7,6 +7,8 @@ import { startsFirst, withRollingUpdates } from "./rolling_updates.ts";
 
 const volume = 'expose: [80], volumes: ["data:/data"]';
 
+// Each case has a title, the service's Compose fields, bundle options, and whether a startup probe and a rolling update
+// are expected. `overlapsVersions` requests rolling updates, as `wherry deploy` does.
 test.each<[string, string, Partial<Bundle>, boolean, boolean]>([
   ["up does not wait for a port that may be closed", "expose: [9229]", {}, false, false],
   ["up waits for a port that is known to be open", "expose: [80]", { listeningWorkloads: ["web"] }, true, true],

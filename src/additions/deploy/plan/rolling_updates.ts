@@ -1,8 +1,11 @@
 /**
  * Rewrites a stateless Compose service to use a rolling update, so that its old pod serves requests until the new pod
- * accepts connections. By default, Compose stops a container before it starts the replacement. A service "overlaps" if
- * both pods may run at once. A service that cannot overlap still gets a TCP startup probe if it is built or serves the
- * app's domain, so that its release fails if it does not listen.
+ * accepts connections. By default, Compose stops a container before it starts the replacement.
+ * `Bundle.overlapsVersions` requests rolling updates: for all stateless services (true), only for a new project
+ * ("ifNew"), or only for services that already use them ("asRunning").
+ *
+ * A service without rolling updates may still get a TCP startup probe, so that the deploy fails if the service does not
+ * listen. This applies if it is built from source or serves the app's domain.
  */
 
 import type { AnyObject } from "../../../client/rest/object.ts";
@@ -48,7 +51,10 @@ export function withRollingUpdates(observed: Observed, bundle: Bundle): Bundle {
   return { ...bundle, manifests: manifests.map((one) => withNamedTargets(observed, rolling, one)) };
 }
 
-/** Whether the live workload uses rolling updates, and is not stuck on a port probe that was just added. */
+/**
+ * Whether the live workload already uses rolling updates successfully. False if a port probe was added and pods without
+ * it are still running, because the rollout may be stuck on that probe.
+ */
 function hasOverlapped({ objects }: Observed, live: AnyObject | undefined): boolean {
   if (live === undefined || !startsFirst({ object: live })) return false;
   const hasPortProbe = (one: AnyObject) =>
@@ -59,7 +65,7 @@ function hasOverlapped({ objects }: Observed, live: AnyObject | undefined): bool
   return !hasPortProbe(live) || runningPods.every(hasPortProbe);
 }
 
-/** Whether the project's stateless services overlap by default, whichever command deploys it. */
+/** Whether the project's stateless services get rolling updates by default, whichever command deploys it. */
 export function isOverlappingProject({ record }: Observed, { project, owner, overlapsVersions }: Bundle): boolean {
   if (project === undefined || owner?.type === "source") return false;
   const isNew = record === undefined || record.objects.length + record.services.length === 0;
@@ -74,7 +80,8 @@ const overlapsAllServices = (observed: Observed, bundle: Bundle) =>
 
 /** Whether a service without rolling updates still gets a TCP startup probe. */
 function mustListen(observed: Observed, bundle: Bundle, manifest: Manifest): boolean {
-  // A port on the host's loopback address is often a debugger's, and is usually closed.
+  // Do not probe a service with host ports. A port on the host's loopback address is often for a debugger, and is
+  // usually closed.
   if (usesHostPorts(manifest.object) || !overlapsAllServices(observed, bundle)) return false;
   return runsBuiltImage(manifest) || servesDomain(bundle, manifest.object);
 }
@@ -92,15 +99,19 @@ function servesDomain({ manifests, domain }: Bundle, workload: AnyObject): boole
 }
 
 /**
- * Returns the port that a rolling update of a built, stateless service would wait for. Compose does not require a
- * service to listen on a declared port, so the Compose commands check it first.
+ * Returns the port that a rolling update would probe, for a stateless service that is built from source. A service need
+ * not listen on a port that it declares, so the Compose commands check that the port is open before they enable rolling
+ * updates.
  */
 export function assumedPort(bundle: Bundle, manifest: Manifest): number | undefined {
   const port = runsBuiltImage(manifest) && isStateless(manifest.object) && portToProbe(bundle, manifest.object);
   return typeof port === "number" ? port : undefined;
 }
 
-/** Whether a built service overlaps although the project's other services do not. */
+/**
+ * Whether the service gets a rolling update because it is built from source, even if the project's other services do
+ * not.
+ */
 function overlapsAsBuiltService(
   observed: Observed,
   bundle: Bundle,
@@ -167,7 +178,10 @@ function targetPorts({ manifests }: Bundle, workload: AnyObject): unknown[] {
   return [...new Set(ports.map((port) => fieldOf(port, "targetPort") ?? fieldOf(port, "port")))];
 }
 
-/** Undefined if the service has a health check, or has several ports, because it may listen on only some of them. */
+/**
+ * Returns the port for the TCP startup probe. Returns undefined if the service already has a health check. Also returns
+ * undefined if there are several ports, because the service may not listen on all of them.
+ */
 function portToProbe(bundle: Bundle, workload: AnyObject): unknown {
   const ports = targetPorts(bundle, workload);
   const hasProbe = containersOf(workload).some(({ readinessProbe, startupProbe }) => readinessProbe ?? startupProbe);

@@ -18,9 +18,9 @@ const dbInOtherProject = { ...dbOnNode, name: "blog", namespace: "blog" };
 const backup = service("backup", 'volumes: ["data:/source"]', "backup:1");
 
 /**
- * Each case has a title, a sequence of deploys and stops, the services to start, and the expected hazard IDs. An
- * "orphan" is a service that was removed from the Compose file but still exists; its "successor" is its renamed
- * replacement.
+ * Each case has a title, a sequence of deploys and stops, the services to start, and the IDs of the expected hazards
+ * (risky changes). An "orphan" is a service that was removed from the Compose file but still exists; its "successor" is
+ * its renamed replacement.
  */
 const cases: [string, HistoryStep[], string[], string[]][] = [
   ["an orphan beside its successor", [withVolume("db"), stop("db"), withVolume("pg")], ["db"], ["writer:db:pg"]],

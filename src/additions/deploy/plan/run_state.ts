@@ -50,7 +50,10 @@ export interface RunPlan extends Pick<Plan, "hazards" | "problems" | "notes"> {
    * execute/run_groups.ts).
    */
   readonly groups: readonly (readonly RunStep[])[];
-  /** The workloads to wait for when another service lists them in `depends_on`. */
+  /**
+   * The workloads whose `depends_on` conditions are enforced. A starting service does not wait for any other
+   * dependency.
+   */
   readonly awaited: readonly LiveObject[];
 }
 
@@ -70,7 +73,8 @@ export function planRunState(observed: Observed, request: RunRequest): RunPlan {
     action === "restart" || (action === "start" && !isStopped(one.object) && hasExited(one));
 
   const mustStop = action === "stop" || (action === "restart" && graceSeconds !== undefined);
-  // An interrupted stop leaves a stopped workload whose pods are still shutting down.
+  // Check the pods too. After an interrupted stop, a workload can be marked as stopped while its pods are still
+  // shutting down.
   const mayRun = (one: LiveObject) =>
     stopPatch(one.object) !== undefined || podsOf(one).some((pod) => !isFinished(pod.object));
   const workloadsToStop = mustStop ? selectedWorkloads.filter(mayRun) : [];
@@ -120,7 +124,10 @@ export function graceProblems(workloads: readonly LiveObject[], graceSeconds: nu
   });
 }
 
-/** Finds the stopped orphans that share writable data with a current workload, which is taken to be their successor. */
+/**
+ * Finds the stopped orphans that a renamed service has replaced. A current workload counts as the replacement if it
+ * writes to the same data.
+ */
 function replacedOrphans({ record }: Observed, workloads: readonly LiveObject[]) {
   const orphans = new Set(record?.objects.filter(({ isOrphan }) => isOrphan).map(keyOf));
   const current = workloads.filter((one) => !orphans.has(targetKey(one)));

@@ -1,6 +1,6 @@
 /**
- * Puts the steps of a deploy in order. An "orphan" is an object that was removed from the files, and an "entrance" is
- * an Ingress or an externally reachable Service. See "The plan" in ../DESIGN.md.
+ * Puts the steps of a deploy in order. An "orphan" is an object that was removed from the files. See "The plan" in
+ * ../DESIGN.md.
  */
 import { fieldOf } from "../../../lib/record.ts";
 import { type Manifest, refOf } from "../manifest.ts";
@@ -72,10 +72,11 @@ function workloadsExposedBy({ bundle, selected, liveOf }: Comparison, manifest: 
 
 /**
  * Returns the apply steps, reordered so that new ports and routes open only after the services behind them are updated.
- * An old version of a service may lack authentication.
+ * Otherwise they could expose an old version that has no authentication.
  */
 function applyStepsWithPublishingLast(comparison: Comparison, manifests: readonly Manifest[]): Step[] {
   const steps = manifests.map((manifest) => ({ manifest, publishes: workloadsExposedBy(comparison, manifest) }));
+  // Adding 0.5 sorts a Service or Ingress directly after the last workload that it exposes (`publishes`).
   const position = ({ manifest, publishes }: (typeof steps)[number]) =>
     Math.max(manifests.indexOf(manifest), ...publishes.map((one) => manifests.indexOf(one) + 0.5));
   return steps
@@ -89,12 +90,16 @@ function closingStep(comparison: Comparison, manifest: Manifest): Step | undefin
   if (live === undefined || !isKind(manifest, "Service", "Ingress") || !closesPortOrRoute(manifest.object, live))
     return undefined;
   if (workloadsExposedBy(comparison, manifest).length === 0) return applyStep(manifest);
-  // Keep the old domain until the new one opens. It exposes nothing that the new domain is not about to expose.
+  // If only the hostname changes, keep serving the old hostname until the new Ingress is applied. This is safe, because
+  // both hostnames expose the same routes.
   if (onlyRenamesHost(manifest.object, live, comparison.bundle.domain)) return undefined;
   return { type: "close", manifest: { ...manifest, object: withoutOpenings(manifest.object, live) } };
 }
 
-/** Moves NetworkPolicies before the first workload or entrance. All other manifests keep their order. */
+/**
+ * Moves NetworkPolicies before the first workload, Ingress or externally reachable Service. All other manifests keep
+ * their order.
+ */
 function inApplyOrder(manifests: readonly Manifest[]): Manifest[] {
   const first = manifests.findIndex((one) => isTopWorkload(one) || isEntrance(one));
   const rest = first < 0 ? [] : manifests.slice(first);

@@ -33,7 +33,7 @@ export function podTemplateOf(object: AnyObject): PodTemplate | undefined {
   const kind = object.kind ?? "";
   const template = Object.hasOwn(templatePaths, kind) ? fieldOf(object, ...(templatePaths[kind] ?? [])) : undefined;
   const [labels, spec] = [fieldOf(template, "metadata", "labels") ?? {}, fieldOf(template, "spec")];
-  // Safe cast: the server validates these kinds, and rejects a manifest that has other types.
+  // The cast is safe, because the server rejects a manifest whose fields have the wrong types.
   return Array.isArray(fieldOf(spec, "containers")) ? ({ labels, spec } as PodTemplate) : undefined;
 }
 
@@ -53,7 +53,7 @@ const isInSameNamespace = ({ metadata: a }: AnyObject, { metadata: b }: AnyObjec
   a?.namespace === undefined || b?.namespace === undefined || a.namespace === b.namespace;
 
 /**
- * Whether the object `user` (a workload, Ingress or ServiceAccount) references `object`, which is a Secret, ConfigMap,
+ * Whether `consumer` (a workload, Ingress or ServiceAccount) references `object`, which is a Secret, ConfigMap,
  * PVC or ServiceAccount.
  */
 export function uses(user: AnyObject, object: AnyObject): boolean {
@@ -78,7 +78,10 @@ export function uses(user: AnyObject, object: AnyObject): boolean {
 
 const listFields = /^(containers|initContainers|ephemeralContainers|env|envFrom|imagePullSecrets|volumes|sources)$/;
 
-/** Normalises the list fields, because a manifest is not validated yet. For example, `env:` without entries is null. */
+/**
+ * Turns each list field into an array of objects, because the manifest has not been validated yet. For example, an
+ * empty `env:` is parsed as null.
+ */
 function normalizeLists<T>(value: T): T {
   if (!isRecord(value)) return value;
   const fields = Object.entries(value).map(([key, inner]) => [
@@ -129,7 +132,7 @@ export function selects(object: AnyObject, workload: AnyObject): boolean {
   const labels = isInSameNamespace(object, workload) ? podTemplateOf(workload)?.labels : undefined;
   if (labels === undefined) return false;
   const field = (...path: readonly string[]) => fieldOf(object, "spec", ...path);
-  // Safe casts: the server validates these kinds, and rejects a manifest that has other types.
+  // The casts are safe, because the server rejects a manifest whose fields have the wrong types.
   switch (object.kind) {
     case "Service": {
       const selector = (field("selector") ?? {}) as PodTemplate["labels"];
@@ -185,6 +188,6 @@ export function dependenciesOf(workload: AnyObject): Readonly<Record<string, str
       Object.entries(isRecord(needs) ? needs : {}).map(([name, condition]) => [name, String(condition)]),
     );
   } catch {
-    return {}; // Any user can edit the annotation.
+    return {}; // The JSON may be invalid, because users can edit the annotation.
   }
 }

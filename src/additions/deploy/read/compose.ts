@@ -24,6 +24,8 @@ export async function readCompose(input: DeployInput, paths: readonly string[]):
   const files = new TreeFiles(input.files);
   const envFile = (paths[0] ?? "").replace(/[^/]*$/, ".env");
   const read = async () => {
+    // A "guest" is a service that runs in another service's pod. A running guest is kept even if its profile is
+    // inactive.
     const project = withRunningGuests(await readNamedProject(input, texts, files), input.running ?? []);
     return convert(input, project, paths.join(", "), files);
   };
@@ -42,7 +44,7 @@ export async function readCompose(input: DeployInput, paths: readonly string[]):
     variables: variablesIn([...texts.values(), ...included], files.texts.get(envFile) ?? ""),
     missingFiles: [...missingTexts, ...files.missingMounts],
     requestedPaths: files.requestedPaths,
-    // A build may read any file.
+    // If the project builds an image, report no unused files, because the build may read any of them.
     unusedFiles: result.builds?.length
       ? []
       : [...input.files.keys()].filter((path) => !texts.has(path) && !files.isUsed(path)),

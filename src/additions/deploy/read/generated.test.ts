@@ -3,6 +3,7 @@ import { SeededRandom } from "../../../sim/random.ts";
 import { generatedValues, withGenerated } from "./generated.ts";
 import { readInput } from "./read.ts";
 
+/** A Compose template in Coolify's format. Wherry generates the values of its SERVICE_* variables. */
 const template = `
 services:
   web:

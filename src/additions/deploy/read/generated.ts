@@ -36,8 +36,8 @@ export function generatedValues(
     ...Object.keys(userValues).flatMap((name) => (userValues[name] ? domainId(name) : [])),
     ...variables.flatMap(({ name, isInEnvFile }) => (isInEnvFile ? domainId(name) : [])),
   ]);
-  // Drop a stored value that would override the user's value, which may be in .env or in another variable for the same
-  // domain (SERVICE_URL_X and SERVICE_FQDN_X).
+  // Drop a stored value if it would take precedence over a value from the user. This happens if the user's value is in
+  // .env, or is in an equivalent variable. For example, SERVICE_URL_X and SERVICE_FQDN_X set the same domain.
   const isOverridden = (name: string) =>
     userSetIds.has(domainId(name)) && (domainId(name) !== name || !userValues[name]);
   const values = Object.fromEntries(Object.entries(stored).filter(([name]) => !isOverridden(name)));
@@ -77,8 +77,9 @@ const alphabets = { lowercase, alphanumeric, symbols: `${alphanumeric}-_.+`, hex
 function randomValue({ type, encoding, length }: ValueGenerator, random: Random): string {
   if (encoding === "base64") return Buffer.from(random.bytes(length)).toString("base64");
   const alphabet = alphabets[encoding];
-  // With symbols, start with one character of each class, a letter first, because a leading hyphen looks like an
-  // option. Start a user name with a letter, because an identifier cannot start with a digit.
+  // A password with symbols gets a prefix that contains every character class. The prefix starts with a letter, because
+  // a leading hyphen would look like a command-line option. A user name also starts with a letter, because an
+  // identifier cannot start with a digit.
   const start = encoding === "symbols" ? "a-A1" : type === "user" ? "u" : "";
   let value = start;
   while (value.length < length)

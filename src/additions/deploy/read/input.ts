@@ -21,16 +21,18 @@ export type FileTree = ReadonlyMap<string, TreeFile>;
 export interface DeployInput extends DomainOptions {
   readonly files: FileTree;
   /**
-   * The files or directories to deploy (default: the root). For a directory, its Compose file is used if it has one,
-   * or else all manifests below it, or else its Dockerfile.
+   * The files or directories to deploy (default: the root). In a directory, the reader looks for a Compose file first,
+   * then for manifests at any depth, and finally for a Dockerfile.
    */
   readonly paths?: readonly string[] | undefined;
   /** Reads only files of this type (default: Compose if there is a Compose file). */
   readonly type?: InputType | undefined;
   /**
-   * If true, the Dockerfile is deployed, whatever other files there are. If false, or if this is undefined and `type`
-   * is set, the Dockerfile is never deployed, so that a project whose Compose file was deleted does not turn into a
-   * different app.
+   * Whether to deploy the Dockerfile as an app:
+   * - true: always, even if there are other files.
+   * - false: never.
+   * - undefined: only as a fallback, and only if `type` is not set. Otherwise, deleting a project's Compose file would
+   *   turn the project into a different app.
    */
   readonly isDockerfileApp?: boolean | undefined;
   /** The images that were built for `ReadResult.builds`. A service that has none yet gets a placeholder. */
@@ -59,6 +61,7 @@ export interface ReadObject {
 /** A variable that a Compose file uses. */
 export interface Variable {
   readonly name: string;
+  /** The default value that the Compose file gives. */
   readonly fallback?: string | undefined;
   /** True if the file gives no default for the variable. */
   readonly isNeeded: boolean;
@@ -80,7 +83,7 @@ export interface ReadResult {
   readonly type?: InputType | undefined;
   /** True if the project was derived from a Dockerfile. Its `type` is "compose". */
   readonly isDockerfileApp?: boolean | undefined;
-  /** The images to build. They can contain the values of secrets. Undefined for manifests. */
+  /** The images to build. These build descriptions can contain secret values. Undefined for manifests. */
   readonly builds?: readonly ServiceBuild[] | undefined;
   /** The service that receives the requests for `DeployInput.host`. */
   readonly domain?: Domain | undefined;
@@ -91,8 +94,8 @@ export interface ReadResult {
   /** The differences from Docker Compose that apply to nearly every project. Undefined for manifests. */
   readonly generalNotes?: readonly string[] | undefined;
   /**
-   * Services of inactive profiles that would run in another service's pod. They stay in that pod if they are already
-   * running, so if this list is not empty, the objects depend on `DeployInput.running`.
+   * The guests whose profile is inactive. A guest is a service that runs in another service's pod. An inactive guest is
+   * kept if it is already running, so the caller must supply `DeployInput.running` if this list is not empty.
    */
   readonly inactiveGuests?: readonly string[] | undefined;
   readonly notes: readonly string[];

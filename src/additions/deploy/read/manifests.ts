@@ -40,6 +40,7 @@ function validateManifest(source: string, value: unknown, lines: Record<string, 
     apiVersion,
     kind,
     "metadata.name": metadata.name,
+    // The namespace is optional, so a placeholder lets a missing namespace pass the checks below.
     "metadata.namespace": metadata.namespace || "-",
   };
   for (const [field, text] of Object.entries(stringFields)) {

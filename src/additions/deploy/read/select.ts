@@ -9,9 +9,9 @@ export interface Selection {
   readonly type: InputType;
   readonly paths: readonly string[];
   readonly notes: readonly string[];
-  /** True if `paths` is one Dockerfile. */
+  /** True if the app is deployed from a Dockerfile alone. `paths` then holds only that Dockerfile. */
   readonly isDockerfileApp?: boolean;
-  /** True if the Compose file has no default name or location, and was found by its content. */
+  /** True if the Compose file was recognized by its content, because its name or location is not a default one. */
   readonly isGuessed?: boolean;
 }
 
@@ -38,6 +38,7 @@ export function selectInput({ files, paths = [], type, isDockerfileApp, host }: 
     throw new DeployError(
       `there is no Dockerfile at ${path}, but this app is built from one. Restore it, or deploy the new files separately`,
     );
+  // If `isDockerfileApp` is not specified, consider the Dockerfile only if no `type` is required.
   if (dockerfile === undefined || !(isDockerfileApp ?? type === undefined)) return selectFiles(files, paths, type);
   const dockerfileApp = (skipped?: string): Selection => ({
     type: "compose",
@@ -50,12 +51,13 @@ export function selectInput({ files, paths = [], type, isDockerfileApp, host }: 
   try {
     const selection = selectFiles(files, paths);
     const [first = ""] = selection.paths;
-    // A domain cannot be added to manifests, so the user means the Dockerfile.
+    // The user gave a domain (`host`), which manifests do not support. Assume that they want to deploy the Dockerfile.
     if (selection.type === "manifests" && host) return dockerfileApp(first);
     if (!selection.isGuessed) return selection;
-    // Other tools have a `services` key too, as in Symfony's config/services.yaml.
+    // Deploy the Dockerfile if the guessed file has no other Compose keys. A `services` key alone is not enough,
+    // because files such as Symfony's config/services.yaml also have that key.
     if (!/\b(image|build|extends|include)["']?\s*:/.test(decodeLeniently(files, first))) return dockerfileApp();
-    // The file may describe a test or development setup, which must not be published.
+    // Do not publish a guessed Compose file on a domain, because the file may describe a test or development setup.
     if (host) throw new DeployError(`both ${dockerfile} and ${first} could be deployed: give one of them as the path`);
     return { ...selection, notes: [`${first} is deployed. To deploy ${dockerfile} instead, give it as the path`] };
   } catch (error) {

@@ -13,9 +13,9 @@ export function textOf(path: string, bytes: Uint8Array): string {
 }
 
 /**
- * Whether the text looks like a Compose file. This uses a regular expression, because a Compose file may exceed the
- * YAML alias limit that applies to manifests. Top-level keys other than `services` also match, because an override file
- * may have no services.
+ * Whether the text looks like a Compose file. The text is not parsed, because a valid Compose file may have more YAML
+ * aliases than the manifest parser allows. Keys such as `volumes` also match, because a Compose override file may have
+ * no `services`.
  */
 export function looksLikeComposeFile(text: string): boolean {
   return (

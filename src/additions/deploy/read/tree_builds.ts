@@ -1,4 +1,4 @@
-/** Selects the builds of an in-memory project, and confines their paths to its files. */
+/** Selects the services to build in an uploaded Compose project, and checks that builds use only the uploaded files. */
 import { posix } from "node:path";
 import type { BuiltImages } from "../../compose/context.ts";
 import type { Project } from "../../compose/project.ts";
@@ -11,7 +11,7 @@ import { toVirtualPath } from "./tree_files.ts";
 /** Stands in for an image until it is built. No registry can serve this name. */
 export const placeholderImage = "wherry.invalid/to-be-built";
 
-/** Returns the image of each service that the cluster builds, or a placeholder if the input has none yet. */
+/** Returns the image of each service that the cluster builds. An image that is not built yet gets a placeholder. */
 export function imagesOrPlaceholders({ services }: Project, input: DeployInput): BuiltImages {
   const images = new Map(Object.entries(input.images ?? {}));
   return Object.fromEntries(
@@ -21,7 +21,10 @@ export function imagesOrPlaceholders({ services }: Project, input: DeployInput):
   );
 }
 
-/** Makes a build's paths relative to the root of the files. Throws DeployError if a path is outside it. */
+/**
+ * Makes a build's paths relative to the project's root directory. Throws DeployError if a path is outside that
+ * directory.
+ */
 export function withTreePaths({ service, image, build, secrets }: ServiceBuild): ServiceBuild {
   const relative = (key: string, path: string) => {
     const result = posix.relative(toVirtualPath(""), path);

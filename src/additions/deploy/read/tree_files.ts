@@ -45,8 +45,8 @@ export class TreeFiles implements ProjectFiles, LocalDirectories {
     const name = toRelativePath(path);
     const file = this.#tree.get(name);
     if (file === undefined) return void this.missingTexts.add(name);
-    // Decode environment files leniently: their comments may be in another encoding, and their parser validates the
-    // values.
+    // Only YAML and JSON must be valid UTF-8. The other files are env files, whose comments may use another encoding.
+    // The env file parser validates the values itself.
     const text = /\.(ya?ml|json)$/.test(name) ? textOf(name, file.bytes) : new TextDecoder().decode(file.bytes);
     this.texts.set(name, text);
     return text;
@@ -78,6 +78,7 @@ export class TreeFiles implements ProjectFiles, LocalDirectories {
     return this.texts.has(path) || [...this.#mounted].some((name) => name === "" || `${path}/`.startsWith(`${name}/`));
   }
 
+  /** Returns no node, because uploaded files are not on any node's disk. */
   async node(): Promise<undefined> {
     return undefined;
   }

@@ -14,6 +14,8 @@ const builtInVariables = ["COMPOSE_PROJECT_NAME", "PWD"];
 export function variablesIn(texts: readonly string[], envFile: string): Variable[] {
   const inEnvFile = new Set(Array.from(envFile.matchAll(/^[ \t]*(?:export )?(\w+)[ \t]*[=:]/gm), ([, name]) => name));
   const found = new Map<string, Variable>();
+  // Coolify is another hosting platform. Its Compose templates use special variables for generated passwords and
+  // domains.
   const isCoolify = texts.some(isCoolifyTemplate);
   /** The names that are used somewhere without a default. */
   const withoutDefault = new Set<string>();
@@ -42,6 +44,7 @@ export function variablesIn(texts: readonly string[], envFile: string): Variable
             add(name, operator !== "-" && operator !== "+", operator === "-" ? operand : undefined);
       },
     });
+  // Variables for the same domain, such as SERVICE_URL_APP and SERVICE_FQDN_APP, share one domain ID.
   const domainIds = new Set([...domains].map(domainId));
   const idsInEnvFile = new Set([...inEnvFile].map((name = "") => domainId(name)));
   return [...found.values()]

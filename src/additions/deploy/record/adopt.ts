@@ -24,15 +24,16 @@ type Writer = Pick<DeployContext, "api" | "manager">;
 export async function recordApplied(writer: Writer, bundle: Bundle, options: PlanOptions): Promise<void> {
   const observed = await observe(writer.api, bundle, options);
   const plan = planDeploy(observed, bundle, options);
-  // Older releases left generated variables empty. The plan's record would mark them as set, so they would never be
+  // If the bundle has generated variables, store the record of the live objects instead of the planned record. Older
+  // Wherry versions left these variables empty. The planned record would mark them as set, so they would never be
   // generated.
   const planMatchesCluster = plan.hazards.length === 0 && Object.keys(bundle.generated ?? {}).length === 0;
   await store(writer, observed, planMatchesCluster ? plan.record : observed.record);
 }
 
 /**
- * Returns the Compose project that all of the workloads belong to, if any. Returns `expected` if it normalizes to their
- * project label, and otherwise the label's value.
+ * Returns the name of the Compose project that all of the workloads belong to, if any. Their project label holds a
+ * normalized name (my-app). If `expected` is a spelling of that name (my_app), returns `expected` instead of the label.
  */
 export function runningProject(objects: readonly LiveObject[], expected: string | undefined): string | undefined {
   const [label, ...others] = objects.filter(isTopWorkload).map(projectOf);

@@ -27,7 +27,7 @@ export interface RecordSources {
   readonly id: DeploymentId;
   readonly stored: DeploymentRecord | undefined;
   readonly objects: readonly LiveObject[];
-  /** The objects that `owner` (a user or a Git source) applied before, from a list that it stores separately. */
+  /** The objects that `owner` (a user or a Git source) applied earlier. This list is stored outside the record. */
   readonly previous?: readonly RecordedObject[] | undefined;
   readonly owner?: Owner | undefined;
 }
@@ -62,8 +62,8 @@ export function currentRecord(sources: RecordSources): DeploymentRecord | undefi
   const services = [...running, ...stopped]
     .map((service) => withImageVolumes(service, claims))
     .filter((service) => isRunning(service) || service.mounts.length > 0);
-  // If nothing of the deployment is left, a project whose name normalizes to the same label (my_app and my-app) may
-  // reuse the record.
+  // Keep the stored name unless the deployment is empty. An empty record takes the requested name, so that the project
+  // my-app can reuse the record of a removed project my_app.
   const name = recorded.length + services.length === 0 ? id.name : stored?.id.name;
   if (stored !== undefined)
     return { ...stored, id: { ...id, name: name ?? id.name }, objects: recorded, services, data };
@@ -82,6 +82,7 @@ export function currentRecord(sources: RecordSources): DeploymentRecord | undefi
         id.name,
     },
     owner: previous.length > 0 ? owner : { type: "user" },
+    // `isReleased` means that the Git source was removed, so another source may take the deployment over.
     ...(previous.length === 0 && isFromGit ? { isReleased: true } : {}),
     objects: recorded,
     services,
@@ -106,7 +107,8 @@ function currentObjects({ id, stored, objects, previous = [] }: RecordSources, p
     const entry = (isMember ? storedByKey.get(targetKey(one)) : undefined) ?? previousByKey.get(targetKey(one));
     const { uid, annotations } = one.object.metadata ?? {};
     if (project === undefined) {
-      // An object with another UID was re-created, or restored from a backup.
+      // An object whose UID has changed was re-created or restored from a backup. Mark it as adopted, so that it is
+      // never pruned.
       const isAdopted = entry?.isAdopted || (entry?.uid !== undefined && entry.uid !== uid) || undefined;
       return entry === undefined ? [] : [{ ...entry, uid, isAdopted }];
     }
@@ -118,8 +120,9 @@ function currentObjects({ id, stored, objects, previous = [] }: RecordSources, p
 }
 
 /**
- * Returns a function that checks whether a volume's storage (its `backing`) still holds the recorded data. A PVC with a
- * new UID holds different data, unless it has the project's label, as after a restore.
+ * Returns a function that checks whether a volume's storage (its `backing`) still holds the recorded data. If a PVC's
+ * UID has changed, its data counts as lost. The exception is a PVC with the project's label, which may have been
+ * restored from a backup.
  */
 function dataExistenceCheck({ objects, stored }: RecordSources, project: string | undefined) {
   return (backing: RecordedMount["backing"], namespace: string): boolean => {
@@ -131,7 +134,9 @@ function dataExistenceCheck({ objects, stored }: RecordSources, project: string 
   };
 }
 
-/** For a service that is not pinned to a node, sets the node of its hostPath mounts to the node of its only pod. */
+/**
+ * Fills in the node of hostPath mounts that have none. If the workload has exactly one pod, that pod's node is used.
+ */
 function withHostPathNode(
   service: RecordedService,
   workload: LiveObject,
@@ -162,6 +167,7 @@ function withStoredFields(
     if (storedMount !== undefined) return { ...storedMount, ...mount, backing: storedMount.backing };
     return { ...mount, ...data.find(({ backing }) => isSameBacking(backing, mount.backing)) };
   });
+  // The backing "none" stands for a file that was too large to copy, so the live pod has no mount for it.
   const omittedMounts = stored?.mounts.filter(
     ({ backing, path }) => backing.type === "none" && !mounts.some((one) => one.path === path),
   );

@@ -6,5 +6,5 @@
 /** The label on a record's ConfigMap. Its value is the deployment's type: "compose" or "manifests". */
 export const recordLabel = "wherry.io/deployment-record";
 export const recordKey = "record.json";
-/** The list of releases (releases/release.ts). */
+/** The data key for the deployment's list of releases, which is its deploy history (see releases/release.ts). */
 export const releasesKey = "releases.json";

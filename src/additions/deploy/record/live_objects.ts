@@ -26,6 +26,7 @@ async function inParallel<T>(items: readonly T[], work: (item: T) => Promise<voi
 }
 
 export class LiveObjects {
+  /** The requests that failed with 403 Forbidden. */
   readonly unreadable: Listing[] = [];
   readonly #api: RestClient;
   readonly #found = new Map<string, LiveObject>();
@@ -59,6 +60,7 @@ export class LiveObjects {
   get(targets: readonly Target[]): Promise<void> {
     const missing = [...new Map(targets.map((one) => [targetKey(one), one])).values()].filter(
       (one) =>
+        // Skip names that are not valid as a URL path segment.
         /^(?!\.\.?$)[^/%?#]+$/.test(one.name) &&
         !this.#found.has(targetKey(one)) &&
         !this.#unfilteredListings.some(({ kind, namespace }) => kind === one.kind && namespace === one.namespace),

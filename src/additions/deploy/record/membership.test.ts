@@ -6,6 +6,7 @@ import { writeRecord } from "./store.ts";
 
 const otherWorkload = workload("ledger", "env: [{name: PRIVATE_NAME, value: x}]").replace("app:1", "private:1");
 
+/** Deploys an app, and returns its deployment record: the list of its objects, stored in a ConfigMap. */
 async function deploy(cluster: Cluster, version: Version): Promise<DeploymentRecord> {
   const { record } = await cluster.deploy(version);
   if (record === undefined) throw new Error("no record");
@@ -22,7 +23,7 @@ test.each(cases)(
   "a forged deployment record cannot claim another deployment's object, even with the right UID: %j",
   async ({ namespace, source, isNear: hasSecretInSameNamespace }) => {
     const cluster = new Cluster();
-    // In another namespace, a deployment of the same name is another deployment.
+    // The forged record belongs to "shop" in the namespace "shop". The victim differs either in name or in namespace.
     const otherRecord = await deploy(cluster, {
       name: namespace === "shop" ? "books" : "shop",
       namespace,
@@ -51,6 +52,7 @@ test("a forged deployment record cannot block the deploys of another deployment'
   const bank = { name: "books", namespace: "bank", manifests: [otherWorkload] };
   const { objects } = await deploy(cluster, bank);
   const record = await deploy(cluster, { manifests: [workload("app")] });
+  // If several records list an object, the highest `takeovers` count normally wins.
   await writeRecord(cluster.api, { ...record, objects: objects.map((one) => ({ ...one, takeovers: 9 })) });
   expect((await cluster.plan({ ...bank, manifests: [workload("ledger")] })).hazards).toEqual([]);
   expect((await cluster.plan({ ...bank, manifests: [secret("a: b")], prunes: true })).kept).toEqual([]);

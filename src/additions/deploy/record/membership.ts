@@ -11,14 +11,14 @@ import type { DeploymentId, DeploymentRecord } from "./record.ts";
 import { projectOf, targetKey } from "./workloads.ts";
 
 /**
- * The annotation that names the manifest deployments that applied the object, separated by commas. Compose projects use
- * their project label instead.
+ * The annotation that lists the deployments that applied the object, separated by commas. Only deployments of plain
+ * manifests set it. Compose projects use their project label instead.
  */
 export const appliedByAnnotation = "wherry.io/applied-by";
 
 /**
- * The deployment's mark on an object: NAME in the deployment's own namespace, and NAMESPACE/NAME elsewhere. The short
- * form survives a restore of the namespace under another name.
+ * Returns the deployment's entry in the annotation: NAME if the object is in the deployment's namespace, and otherwise
+ * NAMESPACE/NAME. The short form stays valid if the namespace is restored under another name.
  */
 const markOf = (id: DeploymentId, { namespace }: Target) =>
   namespace === id.namespace ? id.name : `${id.namespace}/${id.name}`;

@@ -46,7 +46,7 @@ import { unrecordedSources } from "./unrecorded_sources.ts";
 import { keyReferenceOf } from "./variables.ts";
 import { containersOf, isActive, isTopWorkload, targetKey } from "./workloads.ts";
 
-/** The workload kinds that are checked for writing to the same data. */
+/** The workload kinds that the planner checks to prevent two workloads from writing to the same data. */
 const writerKinds = [deploymentKind, daemonSetKind, statefulSetKind, jobKind];
 const listedKinds = [
   ...writerKinds,
@@ -158,8 +158,8 @@ const isSameRecord = (a: DeploymentId, b: DeploymentId | undefined) =>
   a.namespace === b?.namespace && recordName(a) === recordName(b);
 
 /**
- * Returns the Namespace to read for a project without a record, because its annotation may hold the project's original
- * (not normalized) name.
+ * If a Compose project has no record, returns its Namespace as an extra object to read. An annotation on the Namespace
+ * may hold the project's original name (my_app rather than my-app).
  */
 const namespaceToRead = (id: DeploymentId | undefined, stored: DeploymentRecord | undefined): Target[] =>
   id?.type === "compose" && stored === undefined

@@ -25,8 +25,8 @@ export function derivedProjectName(project: string, objects: readonly AnyObject[
 }
 
 /**
- * Whether two names certainly refer to different projects: they differ, and both are already normalized. A name that
- * Docker Compose would normalize, which older Wherry releases accepted, is ambiguous.
+ * Whether two names certainly refer to different projects. This requires both names to be valid in Docker Compose.
+ * Older Wherry versions also accepted names such as "My_App", which may mean the same project as "my_app".
  */
 export const isOtherProject = (a: string, b: string): boolean =>
   a !== b && [a, b].every((name) => normalisedProjectName(name) === name);

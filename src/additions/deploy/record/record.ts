@@ -33,7 +33,7 @@ export const RecordedObject = z.object({
   name: z.string(),
   /** The object's UID. It is missing briefly, because the record is written before the object is created. */
   uid: z.optional(z.string()),
-  /** The object existed before the deployment first applied it, so it is never pruned. */
+  /** True if the object existed before the deployment first applied it. Such an object is never pruned. */
   isAdopted: z.optional(z.boolean()),
   /** True if the object was removed from the files but still exists. */
   isOrphan: z.optional(z.boolean()),
@@ -49,8 +49,8 @@ export const RecordedMount = z.extend(Mount, {
   /** True if the mount is a single file on the host. */
   isFile: z.optional(z.boolean()),
   /**
-   * True if the volume is populated from the image when empty. Docker never populates bind mounts, so such a mount is a
-   * volume.
+   * True if the mount is filled with the image's files when it is empty. This implies a volume rather than a bind
+   * mount, because Docker fills only volumes.
    */
   isFilled: z.optional(z.boolean()),
 });
@@ -82,7 +82,7 @@ export const RecordedService = z.object({
   interpolated: z.optional(z.array(z.string())),
   /** The names of the variables that get a value from an `env_file`. */
   fromEnvFiles: z.optional(z.array(z.string())),
-  /** The VOLUME paths of the image, if the cluster has built it. */
+  /** The VOLUME paths of the image. Set only if the image was built in the cluster. */
   imageVolumes: z.optional(z.array(z.string())),
   /** The Compose file's `deploy.update_config.order`. */
   updateOrder: z.optional(z.string()),
@@ -98,10 +98,11 @@ export const DeploymentRecord = z.object({
   id: DeploymentId,
   owner: Owner,
   /**
-   * True if the Git source that last applied this deployment was removed. Another source may take the deployment over.
+   * True if the deployment has lost its Git source, because the source was removed. Another source may take the
+   * deployment over.
    */
   isReleased: z.optional(z.boolean()),
-  /** True if a user first deployed the project with `Bundle.overlapsVersions`. */
+  /** True if stateless services start their new pod before the old pod stops. The project's first deploy sets this. */
   overlapsVersions: z.optional(z.boolean()),
   objects: z.array(RecordedObject),
   /** The services. A removed service stays in this list as long as its data exists. */

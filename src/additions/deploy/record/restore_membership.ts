@@ -24,7 +24,8 @@ export async function restoreMembership(
     const { uid, resourceVersion, annotations: currentAnnotations } = live.object.metadata ?? {};
     const annotations = missingMembership(id, live, live.object);
     const hasOwner = currentAnnotations?.[appliedByAnnotation] !== undefined || projectOf(live) !== undefined;
-    // Another deployment may have created an object of the same name.
+    // Skip an object that has a new UID and already belongs to a deployment, because that deployment may have
+    // re-created it.
     if (annotations === undefined || (hasOwner && uid !== uids.get(targetKey(live)))) continue;
     await api
       .json({

@@ -71,6 +71,7 @@ function backingOf({ object, name }: LiveObject, volumeName: unknown): { backing
   const { persistentVolumeClaim: claim, hostPath, nfs, configMap, secret } = volume ?? {};
   if (claim) return { backing: { type: "claim", name: claim.claimName ?? "" } };
   if (nfs) return { backing: { type: "nfs", server: nfs.server ?? "", path: nfs.path ?? "" } };
+  // "copy" stands for read-only files in a ConfigMap or Secret.
   if (configMap || secret) return { backing: { type: "copy" } };
   if (!hostPath || systemPaths.test(hostPath.path ?? "") || /Socket|Device/.test(hostPath.type ?? "")) return undefined;
   const backing = { type: "hostPath", path: hostPath.path ?? "", node: spec?.nodeSelector?.[hostnameLabel] } as const;
@@ -82,6 +83,7 @@ function backingOf({ object, name }: LiveObject, volumeName: unknown): { backing
  * pod spec does not contain that name.
  */
 export function mountsOf(workload: LiveObject, container: Container): RecordedMount[] {
+  // `fill` lists the mounts that are filled with the image's files when they are empty, as in Docker.
   const filledPaths = composeContainers(workload)?.[container.name ?? ""]?.fill?.map(cleanPath) ?? [];
   return listAt(container, "volumeMounts").flatMap((mount): RecordedMount[] => {
     const source = backingOf(workload, fieldOf(mount, "name"));
@@ -110,7 +112,7 @@ export interface ImageVolumeClaim {
 
 /**
  * Returns the PVCs that nodes have created for the Dockerfile VOLUME paths of a project's images. Each replica has its
- * own.
+ * own PVC.
  */
 export function imageVolumeClaims(
   objects: readonly LiveObject[],

@@ -68,8 +68,8 @@ export async function listRecords(
 }
 
 /**
- * Stores the record unless it is unchanged. Returns whether the record is now stored. It is not if the write is
- * forbidden, the namespace is missing, or an unrelated ConfigMap has the record's name.
+ * Writes the record if it has changed. Returns false if the record cannot be stored: the write is forbidden, the
+ * namespace is missing, or an unrelated ConfigMap has the same name.
  */
 export async function writeRecord(api: RestClient, record: DeploymentRecord): Promise<boolean> {
   const { id } = record;
@@ -97,6 +97,7 @@ export async function deleteRecord(api: RestClient, id: DeploymentId): Promise<v
   await deleteObject(api, target).catch(undefinedIfHidden);
 }
 
+/** Hands a deployment over to users. `isReleased` lets another Git source take it over later. */
 export const asReleased = (record: DeploymentRecord): DeploymentRecord => ({
   ...record,
   owner: { type: "user" },

@@ -1,6 +1,7 @@
 /**
- * Derives deployment records (lists of deployed objects) for Git sources that have none. A record is missing if the
- * leader runs an older Wherry release, or if the source's user may not write it.
+ * Derives deployment records (lists of deployed objects) for Git sources that have no stored record. A Git source is a
+ * repository that Wherry deploys from; its definition and status are in a Secret. The record is missing if the leader
+ * runs an older Wherry version, or if the source lacks permission to write it.
  */
 import * as z from "zod/mini";
 import type { RestClient } from "../../../client/rest/api_connection.ts";
@@ -33,8 +34,8 @@ function recordOf(secret: AnyObject): DeploymentRecord[] {
 }
 
 /**
- * Returns derived records for other Git sources. Their Secrets are read only if this deploy touches an object that was
- * applied from Git but that no record lists.
+ * Returns derived records for all Git sources except the bundle's owner. Their Secrets are read only when needed: one
+ * of the bundle's objects was applied from Git, but is not listed in any record.
  */
 export async function unrecordedSources(
   api: RestClient,
@@ -51,8 +52,8 @@ export async function unrecordedSources(
   const list = await readAnyList(api, secretKind, namespace, { fieldSelector }).catch(undefinedIfHidden);
   const sources = (list?.items ?? []).flatMap(recordOf).filter((record) => !isSameOwner(owner, record.owner));
   return sources.map((source) =>
-    // Even if a record names this source as its owner, return the objects that no record lists, because that record
-    // could be forged.
+    // A stored record for this source could be forged. So do not skip the source, but return its objects that no record
+    // lists.
     records.some((record) => isSameOwner(record.owner, source.owner))
       ? { ...source, objects: source.objects.filter((one) => !listed.has(keyOf(one))) }
       : source,

@@ -1,6 +1,6 @@
 /**
- * Finds the workloads whose variables or files a rollback of manifests changes. Their pods must be restarted, because
- * Kubernetes does not restart pods for a changed ConfigMap or Secret. Pure.
+ * Finds the workloads that must restart because a rollback changes their ConfigMaps or Secrets. Kubernetes does not
+ * restart pods for such a change. This module does no I/O.
  */
 import { fieldOf, listAt } from "../../../lib/record.ts";
 import type { Manifest } from "../manifest.ts";
@@ -21,7 +21,10 @@ export function workloadsWithChangedConfig(manifests: readonly Manifest[], objec
     .filter((workload) => changes.some(({ config, keys }) => keys.length > 0 && readsAny(workload, config, keys)));
 }
 
-/** Ignores the keys that another writer has added, because an apply keeps them. */
+/**
+ * Returns the keys whose values the rollback changes. Keys that another client has added are ignored, because an apply
+ * keeps them.
+ */
 function changedKeys({ object }: Manifest, { object: live = {} }: Partial<LiveObject> = {}): string[] {
   const [restored, current] = [valuesIn(object), valuesIn(live)];
   const keys = [...restored.keys(), ...valuesIn(lastApplied(live) ?? {}).keys()];

@@ -1,4 +1,7 @@
-/** Waits for the rollout of a user's deploy, and rolls the deploy back if its workloads fail. */
+/**
+ * Waits for the rollout of a user's deploy, and rolls the deploy back if its workloads fail. Each deploy is recorded as
+ * a numbered release. A release is "on trial" until its changed workloads have stayed ready.
+ */
 import { rfc3339, sleep } from "../../../env/clock.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
 import { humanDuration } from "../../../lib/duration.ts";
@@ -30,7 +33,7 @@ export interface ConcludeOptions extends Pick<ReleaseOrigin, "via" | "user"> {
 interface Recovery {
   /** The number of the restored release. Set only if its workloads are ready. */
   readonly rolledBackTo?: number;
-  /** Completes "it was not rolled back, because ...". */
+  /** The reason why the deploy was not rolled back, as a clause that follows "because". */
   readonly notRolledBack?: string;
 }
 
@@ -51,8 +54,8 @@ const stableAfterCrashMs = 30_000;
 const maxOutageMs = 30_000;
 
 /**
- * Waits for the release's pods, and rolls back if they or the apply have failed. Call this after `applyBundle`, even if
- * the apply had errors.
+ * Waits for the release's pods, and rolls back if the pods fail or the apply failed. Call this after `applyBundle`,
+ * even if the apply had errors.
  */
 export async function concludeRelease(
   context: DeployContext,
@@ -91,7 +94,7 @@ async function isEarlierReleaseOnTrial(context: DeployContext, { record, release
 /** The workload that failed, or a message if another command has interfered. Undefined if all workloads run. */
 type WaitResult = Rollout | string | undefined;
 
-/** Waits for the changed workloads, and marks the release if one fails. */
+/** Waits for the changed workloads. If a workload fails, marks the release as failed. */
 async function awaitTrial(context: DeployContext, result: ApplyResult, timeoutMs: number): Promise<WaitResult> {
   const { trial, preview, record, release } = result;
   const workloads = trial?.workloads ?? watchedWorkloads([], preview.changes);
@@ -111,7 +114,8 @@ async function awaitWorkloads(
   const { api, clock, signal } = context;
   const serverNow = () => clock.now() + (result.trial?.clockOffsetMs ?? 0);
   const startedMs = serverNow();
-  // A failed apply may have used up the time and left a port closed, so a second wait must not delay its rollback.
+  // After a failed apply, count the timeout from the start of the apply. The apply may have left a port closed, so the
+  // rollback must not wait for a second full timeout.
   const deadlineMs = (!result.isOk && result.trial ? Date.parse(result.trial.startedAt) : startedMs) + timeoutMs;
   const reported = new Set<string>();
   for (let readySinceMs = startedMs; ; await sleep(clock, pollMs, signal)) {
@@ -137,7 +141,10 @@ async function awaitWorkloads(
   }
 }
 
-/** Describes a newer deploy, a stop or a removal, after which the pods show nothing about this deploy. */
+/**
+ * Returns a message if another command has redeployed, stopped or removed the app. In that case, the pods no longer
+ * show whether this deploy works.
+ */
 async function findInterference(
   context: DeployContext,
   { record, release, isOk }: ApplyResult,
@@ -147,7 +154,7 @@ async function findInterference(
   const [current] = record === undefined ? [] : await visibleReleases(context, record.id);
   if (release !== undefined && current !== undefined && current.number !== release)
     return `release ${current.number} has replaced release ${release} in the meantime`;
-  // After a failed apply, a workload may never have been created or started.
+  // Skip the next check after a failed apply, because a workload may never have been created or started.
   if (!isOk) return undefined;
   const isActive = (workload: ObjectRef) =>
     live.some(({ ref, object }) => keyOf(ref) === keyOf(workload) && recordedImages(object) === undefined);

@@ -22,7 +22,7 @@ import { appliedReleases } from "./release.ts";
 /** The label on a release's Secret. Its value is the deployment's name. */
 const releaseLabel = "wherry.io/release-of";
 const [contentKey, logKey, buildLogKey] = ["content.json.gz", "log", "build.log.gz"];
-/** Leaves room for the log in a Secret's 1 MiB. */
+/** The maximum size of the compressed content. It leaves room for the log within a Secret's limit of 1 MiB. */
 const maxStoredBytes = 1_000_000;
 const maxBuildLogBytes = 100_000;
 const maxExpandedBytes = 2 * limits.objectBytes;
@@ -47,11 +47,13 @@ const ReleaseContent = z.object({
   version: z.literal(1),
   /** The objects have no namespace, because a namespace can be restored under another name. */
   objects: z.array(StoredObject).check(z.maxLength(4 * limits.objects)),
-  /** `services`, `declared` and `overlapsVersions` are as in `Bundle`. */
+  /** The Compose services. */
   services: z.array(StoredService),
+  // The names of all Compose services, including those in inactive profiles.
   declared: z.array(z.string()),
+  // True if stateless services start their new pod before the old pod stops.
   overlapsVersions: z.optional(z.boolean()),
-  /** The objects that are not stored, because they are outside the release's scope. */
+  /** The deployed objects that are not stored, because editors of the namespace may not write them (see scope.ts). */
   omitted: z.array(z.object({ title: z.string(), isWorkload: z.boolean() })),
   /** The console's request, with the files and variables that the user edits. */
   request: z.optional(z.unknown()),
@@ -96,7 +98,8 @@ export async function writeContent(
   if (existingSecret !== undefined && existingSecret.metadata?.labels?.[releaseLabel] === undefined)
     throw new Error(`the Secret ${name} exists and is used for something else`);
   if (existingSecret === undefined) await ensureQuota(api, id, content);
-  // With the record as its owner, the Secret is also deleted if an earlier version of Wherry deletes the record.
+  // Make the deployment's record (a ConfigMap) the Secret's owner. The Secret is then garbage-collected even if an
+  // older Wherry version deletes the record.
   const uid = (await findObject(api, recordPath(id)))?.metadata?.uid;
   if (uid === undefined) throw new Error("the app was removed in the meantime");
   const ownerReferences = [{ apiVersion: "v1", kind: "ConfigMap", name: recordName(id), uid }];
@@ -119,10 +122,12 @@ export async function writeContent(
 }
 
 /**
- * Keeps releases from using up a quota of Secrets, which would block every later deploy. Deletes the Secrets of the
- * oldest releases until the next deploy could replace each of its Secrets and add one. Throws if that is not enough.
- * The Secrets of failed builds are deleted first. A failed build, which has no `content`, displaces only other failed
- * builds.
+ * Deletes old release Secrets if the namespace is near its quota of Secrets, because a full quota would block later
+ * deploys. Room must remain for a new copy of each of the app's Secrets, plus one more. Throws if that much room cannot
+ * be freed.
+ *
+ * The Secrets of failed builds are deleted first. If the new release is itself a failed build (`content` is undefined),
+ * only those Secrets may be deleted.
  */
 async function ensureQuota(api: RestClient, id: DeploymentId, content: ReleaseContent | undefined): Promise<void> {
   const quotas = await readAnyList(api, resourceQuotaKind, id.namespace, {}).catch(undefinedIfHidden);
@@ -193,8 +198,8 @@ export async function deleteReleases(api: RestClient, id: DeploymentId): Promise
 }
 
 /**
- * Deletes the releases of the manifests that a Git source stops deploying. No later command would delete them, because
- * plain manifests are deleted one object at a time.
+ * Deletes the releases of a Git source's plain manifests, once the source no longer deploys them. No later command
+ * would delete these releases, because users remove plain manifests one object at a time.
  */
 export async function deleteSourceReleases(api: RestClient, source: string): Promise<void> {
   for (const { id, owner } of await listRecords(api))

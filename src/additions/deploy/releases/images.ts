@@ -19,8 +19,9 @@ export interface PinnedManifest {
 }
 
 /**
- * Returns the manifest with the release's images. `objects` lists the live workloads and pods, so that unchanged pods
- * are kept. Pass an empty list if the pods restart anyway. Throws DeployError if a node no longer has an image.
+ * Returns the manifest with the release's images. `objects` lists the live workloads and pods, which are used to avoid
+ * needless restarts. Pass an empty list if the pods restart anyway. Throws DeployError if a node no longer has an
+ * image.
  */
 export async function withReleaseImages(
   manifest: Manifest,
@@ -36,7 +37,8 @@ export async function withReleaseImages(
   const notes: string[] = [];
   let preferredNode: string | undefined;
   for (const { name = "", image = "", imagePullPolicy } of containersOf(manifest.object)) {
-    // A built image's name is immutable. Unlike its ID, the name also works on other nodes and after a restore.
+    // Images with a digest and images built in the cluster need no pinning, because their names are immutable. Unlike
+    // an image ID, such a name also works on other nodes and after a restore.
     if (image.includes("@") || image.startsWith(builtImagePrefix)) continue;
     const { id, node } = entries.find(({ container }) => container === name) ?? {};
     if (id === undefined || node === undefined) {
@@ -48,6 +50,7 @@ export async function withReleaseImages(
       throw new DeployError(
         `nothing was changed, because ${name} ran an image that ${node} no longer has. To use the current ${image} instead, add --by-tag`,
       );
+    // "tagged" means that the tag still points to the same image. "unknown" means that the node gave no reference.
     const reference = lastImage === "tagged" ? image : lastImage === "unknown" ? id : lastImage.reference;
     if (reference.startsWith("sha256:")) preferredNode = node;
     if (reference === image) continue;

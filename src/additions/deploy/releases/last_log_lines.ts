@@ -45,7 +45,8 @@ export async function lastLogLines(
     } as const;
     const lines = await Array.fromAsync(readLines(await api.stream(request, timeout.signal)));
     const secrets = (await readAnyList(api, secretKind, namespace, {})).items.filter((secret) => uses(pod, secret));
-    // A variable can also be in the pod's command, or be only a part of a Secret's value.
+    // Mask `variables` as well as the Secrets, because a variable may appear in the pod's command, or be only part of a
+    // Secret's value.
     const values = [...Object.values(variables), ...secrets.flatMap((secret) => [...valuesIn(secret).values()])];
     const masker = SecretMasker.forLogs(values);
     return lines.map((line) =>
@@ -63,7 +64,7 @@ export async function lastLogLines(
 
 const restartsOf = (status: unknown) => Number(fieldOf(status, "restartCount") ?? 0);
 
-/** Ranks containers that have failed above those that are only not ready. */
+/** Returns 2 for a container that has restarted or failed, 1 if it is running but not ready, and otherwise 0. */
 function failureRank(status: unknown): number {
   if (restartsOf(status) > 0 || fieldOf(status, "state", "terminated", "exitCode")) return 2;
   return fieldOf(status, "state", "running") && !fieldOf(status, "ready") ? 1 : 0;

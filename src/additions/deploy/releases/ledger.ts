@@ -1,4 +1,7 @@
-/** Stores a deployment's list of releases in the ConfigMap that holds its deployment record. */
+/**
+ * Stores a deployment's releases (its deploy history). They share a ConfigMap with the deployment's record, which lists
+ * its objects.
+ */
 import type { RestClient } from "../../../client/rest/api_connection.ts";
 import { findObject, readAnyList } from "../../../client/rest/object.ts";
 import { retryOnConflict } from "../../../client/retry_on_conflict.ts";
@@ -9,12 +12,15 @@ import type { DeploymentId } from "../record/record.ts";
 import { recordPath } from "../record/store.ts";
 import { keptImages, keptReleases, parseReleases, type Release } from "./release.ts";
 
-/** Newest first. */
+/** Returns the releases, newest first. */
 export async function readReleases(api: RestClient, id: DeploymentId): Promise<Release[]> {
   return parseReleases(fieldOf(await findObject(api, recordPath(id)), "data", releasesKey));
 }
 
-/** Returns the stored list, or undefined if the deployment has no record. `change` is called again after a conflict. */
+/**
+ * Applies `change` to the list of releases, and retries on conflict. Returns the new list, or undefined if the
+ * deployment has no record.
+ */
 export async function updateReleases(
   api: RestClient,
   id: DeploymentId,
@@ -37,7 +43,7 @@ export function updateRelease(api: RestClient, id: DeploymentId, number: number,
   return updateReleases(api, id, (all) => all.map((one) => (one.number === number ? { ...one, ...change } : one)));
 }
 
-/** The images that the releases of all deployments need. */
+/** Lists the images that must not be garbage-collected, because a recent release uses them. */
 export async function listKeptImages(api: RestClient): Promise<string[]> {
   const { items } = await readAnyList(api, configMapKind, undefined, { labelSelector: recordLabel });
   return items.flatMap((record) => keptImages(parseReleases(fieldOf(record, "data", releasesKey))));

@@ -43,7 +43,7 @@ export interface RunOptions {
   readonly onPreviewed?: ((preview: Preview) => Promise<void>) | undefined;
 }
 
-/** Changes nothing. Throws DeployError if the release cannot be restored. */
+/** Plans the rollback without changing anything. Throws DeployError if the release cannot be restored. */
 export async function planManualRollback(
   context: DeployContext,
   { record, findSource, number, runsJobs, usesTags, ...choices }: ManualRollbackRequest,
@@ -60,8 +60,8 @@ export function previewManualRollback(context: DeployContext, { rollback, option
 }
 
 /**
- * Pauses the source, applies the release and waits for its pods. Throws, and marks the new release as failed, if a
- * workload is not ready in time.
+ * Pauses the Git source, applies the earlier release and waits for its pods. The rollback is recorded as a new release.
+ * If a workload is not ready in time, marks that new release as failed and throws.
  */
 export async function runManualRollback(
   context: DeployContext,

@@ -21,7 +21,7 @@ import { titleOfObject } from "./scope.ts";
 
 const workloadKinds = [deploymentKind, replicaSetKind, statefulSetKind, daemonSetKind, jobKind, cronJobKind, podKind];
 
-/** The workloads and pods of a namespace, as far as the caller may list them. */
+/** Lists the workloads and pods of a namespace. Skips the kinds that the caller may not list. */
 export async function listWorkloads(api: RestClient, namespace: string): Promise<LiveObjects> {
   const live = new LiveObjects(api);
   await live.list(workloadKinds.map((kind) => ({ kind, namespace })));
@@ -83,8 +83,9 @@ export function withImageIds(images: readonly ReleaseImage[], objects: readonly 
 }
 
 /**
- * Lists the release's Compose services that have exited with 0, as a migration does. A service with a port is a server,
- * even if it has exited. A service without pods keeps its recorded state.
+ * Lists the release's Compose services that have run to completion (exit code 0), such as a migration. A service with a
+ * port never counts, because it is expected to keep running. If a service has no pods, the release's earlier result is
+ * kept.
  */
 function completedServices({ images, completed = [] }: Release, objects: readonly LiveObject[]): string[] {
   return [...new Set(images.map(({ workload }) => workload))].filter((title) => {

@@ -1,6 +1,6 @@
 /**
- * Runs on the leader, and publishes the images of recent releases in a ConfigMap. Nodes need this list to keep those
- * images, and are not allowed to read the deployment records.
+ * Runs on the leader, and publishes the names of recent releases' images in a ConfigMap, so that nodes do not
+ * garbage-collect those images. Nodes are not allowed to read the deployment records, which list the releases.
  */
 import type { Client } from "../../../client/client.ts";
 import { Informer } from "../../../client/informer.ts";
@@ -25,7 +25,10 @@ const maxBytes = 900_000;
 /** Changes within `batchMs` are combined into one write. A failed write is retried after `retryMs`. */
 const [batchMs, retryMs] = [1000, 10_000];
 
-/** Builds the list of images. It takes them from the namespaces in turn, so that one namespace cannot fill the list. */
+/**
+ * Builds the list of images, up to `maxBytes`. Namespaces contribute in round-robin order, so that one namespace cannot
+ * fill the list.
+ */
 export function imageList(records: readonly Pick<Observed<ConfigMap>, "metadata" | "data">[]): string {
   const ranked = [...Map.groupBy(records, ({ metadata }) => metadata.namespace).values()].flatMap((group) =>
     group
@@ -56,7 +59,7 @@ async function publish(client: Client, text: string): Promise<void> {
 export const recordInformer = (options: PublishOptions): Informer<ConfigMap> =>
   new Informer(configMapKind, { ...options, select: { labelSelector: recordLabel } });
 
-/** Also runs the informer `records`. */
+/** Runs the `records` informer, and republishes the list whenever a record changes, until `signal` is aborted. */
 export async function publishKeptImages(
   options: PublishOptions,
   records: Informer<ConfigMap>,

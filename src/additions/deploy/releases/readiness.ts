@@ -1,4 +1,7 @@
-/** Waits for the workloads of a manual rollback. DESIGN.md compares this wait with that of a deploy. */
+/**
+ * Waits for workloads to become ready after a manual rollback. DESIGN.md explains how a normal deploy waits
+ * differently.
+ */
 
 import { resourcePath } from "../../../client/rest/api_connection.ts";
 import { type AnyObject, findObject } from "../../../client/rest/object.ts";
@@ -20,7 +23,7 @@ function isReady(workload: AnyObject | undefined): boolean {
   return isStatusCurrent(workload) && updated === desired && available === desired && hasNoExtraPods;
 }
 
-/** Changes if a pod of the workload is replaced or restarted, or becomes ready or unready. */
+/** Returns a string that changes if a pod of the workload is replaced or restarted, or becomes ready or unready. */
 async function podStates({ api }: DeployContext, { kind, namespace = "", name }: Manifest): Promise<string> {
   const { objects } = await listWorkloads(api, namespace);
   const workload = findIn(objects, kind.kind, namespace, name);
@@ -48,7 +51,10 @@ async function staysReady(context: DeployContext, workload: Manifest, timeoutMs:
   return false;
 }
 
-/** Returns the workloads that do not stay ready within `timeoutMs`. A service that has completed counts as ready. */
+/**
+ * Waits up to `timeoutMs` for the workloads to become ready and stay ready, and returns those that did not. A Compose
+ * service that has run to completion counts as ready.
+ */
 export async function unreadyWorkloads(
   context: DeployContext,
   manifests: readonly Manifest[],

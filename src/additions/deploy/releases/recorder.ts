@@ -1,4 +1,7 @@
-/** Records one deploy as a release. A failure to record is reported as a note, and never fails the deploy. */
+/**
+ * Records one deploy as a release, an entry in the app's deploy history. A new release is "on trial" until its changed
+ * workloads have stayed ready (see trial.ts). If recording fails, the user gets a note and the deploy continues.
+ */
 import type { RestClient } from "../../../client/rest/api_connection.ts";
 import { rfc3339 } from "../../../env/clock.ts";
 import { describeError } from "../../../env/log.ts";
@@ -33,8 +36,8 @@ export interface ReleaseOrigin extends Pick<Release, "source" | "commit" | "rest
   readonly buildLog?: string | undefined;
   readonly request?: ReleaseContent["request"];
   /**
-   * Objects that the bundle lacks because it was restored from a release, which does not store objects outside its
-   * scope.
+   * The objects that the restored release did not store (see scope.ts), and that the bundle therefore lacks. Set only
+   * for a rollback.
    */
   readonly omitted?: ReleaseContent["omitted"] | undefined;
 }
@@ -51,7 +54,10 @@ export interface StartedTrial extends Trial {
 }
 
 export class ReleaseRecorder {
-  /** The check of the new pods (see trial.ts). `start` sets it, except for a Git source, which runs its own trials. */
+  /**
+   * The new release's trial, set by `start`. It stays undefined for a deploy from Git, because a Git source runs its
+   * own trials.
+   */
   trial: StartedTrial | undefined;
   /** The deploy's events, which become the release's log. */
   readonly events: DeployEvent[] = [];
@@ -94,7 +100,8 @@ export class ReleaseRecorder {
       await updateReleases(api, id, (releases) =>
         releases.map((one) => {
           if (one.number !== number) return one;
-          // If a newer deploy has started, the pods may already be that deploy's.
+          // Take image IDs from the pods only if this release is still current. Otherwise, the pods may belong to a
+          // newer deploy.
           const isCurrent = one === appliedReleases(releases)[0];
           return { ...one, outcome, isSaved, images: isCurrent ? withImageIds(one.images, objects) : one.images };
         }),
@@ -107,7 +114,8 @@ export class ReleaseRecorder {
   async #start(id: DeploymentId, { observed, preview, isIdle, decisions }: CheckedPlan): Promise<void> {
     const { api } = this.#context;
     const { restores, source } = this.#origin;
-    // Without the right to read ConfigMaps there is no record either, which the executor has already reported.
+    // Return silently if the user may not read ConfigMaps. The deploy has already reported that it cannot store its
+    // record.
     const previousReleases = await readReleases(api, id).catch(undefinedIfHidden);
     if (previousReleases === undefined) return;
     const [latest] = appliedReleases(previousReleases);
@@ -117,7 +125,7 @@ export class ReleaseRecorder {
     const snapshot = snapshotOf(this.#bundle, observed, this.#only);
     await checkTrial(this.#context, id).catch(undefinedIfHidden);
     const [previous] = appliedReleases(await readReleases(api, id));
-    // The preview lists a restarted workload as unchanged, but its tag may refer to a new image.
+    // Also monitor restarted workloads. The preview lists them as unchanged, but their tags may point to new images.
     const restarted = [...decisions].flatMap(([step, { mustRestart }]) =>
       step.type === "apply" && mustRestart ? refOf(step.manifest) : [],
     );
@@ -145,7 +153,8 @@ export class ReleaseRecorder {
     if (started === undefined) return;
     this.#currentRelease = { id, number: started.number, snapshot };
     if (source !== undefined) return;
-    // Do not fall back past a failed release, because it may have migrated data.
+    // An automatic rollback may restore only the directly preceding release, and only if that release worked. A failed
+    // release may have migrated data, which makes older releases unsafe.
     const fallback = replaced?.outcome === "deployed" ? replaced : undefined;
     const startedAt = (await lastWriteTime(api, id)) ?? started.at;
     this.trial = {
@@ -159,8 +168,8 @@ export class ReleaseRecorder {
   }
 
   /**
-   * The bundle's workloads that have not passed the previous trial, except for the one-shot steps that a rollback
-   * skips.
+   * Returns the bundle's workloads that have not yet passed the previous release's trial. For a rollback, omits the
+   * workloads that are not restored, such as Jobs.
    */
   #stillOnTrial(previous: Release | undefined): ObjectRef[] {
     const titles = (previous?.onTrial ?? []).map(titleOfObject);
@@ -193,8 +202,8 @@ async function originFields({ api, clock }: DeployContext, { user, via, source, 
 }
 
 /**
- * Lists a failed build as a failed release, and returns its number. `origin.buildLog` should end with the error. If the
- * release cannot be recorded, reports a note instead of throwing.
+ * Records a failed build as a failed release, and returns its number. `origin.buildLog` should end with the error. If
+ * the release cannot be recorded, reports a note instead of throwing.
  */
 export async function recordFailedBuild(
   context: DeployContext,
@@ -205,7 +214,7 @@ export async function recordFailedBuild(
   const id = deploymentIdOf(bundle);
   if (id === undefined) return undefined;
   try {
-    // An app whose first build fails needs an empty record to hold the list.
+    // The releases are stored with the deployment record. If the app has no record yet, create an empty record.
     if ((await readRecord(api, id)) === undefined && (await observe(api, bundle)).record === undefined)
       await writeRecord(api, { version: 1, id, owner: bundle.owner ?? { type: "user" }, objects: [], services: [] });
     const fields = await originFields(context, origin);

@@ -1,4 +1,7 @@
-/** The list of a deployment's releases. It contains no secret values. This module does no I/O. */
+/**
+ * The list of a deployment's releases. Each deploy or rollback adds one release. The list contains no secret values.
+ * This module does no I/O.
+ */
 import * as z from "zod/mini";
 
 const text = (maxLength: number) => z.string().check(z.maxLength(maxLength));
@@ -35,24 +38,27 @@ export const Release = z.object({
   /** The Git source that made the release. */
   source: z.optional(text(63)),
   commit: z.optional(z.object({ id: text(64), subject: text(300), author: text(300) })),
-  /** Set for a rollback: the number of the release that was first deployed with this content. */
+  /** The number of the original release that this release restores. Set only for a rollback. */
   restores: z.optional(z.int()),
   outcome: z.enum(["unfinished", "deployed", "failed"]),
-  /** Set if the release failed while its images were built, so nothing was applied. */
+  /** True if an image build failed. Nothing was applied in that case. */
   isFailedBuild: z.optional(z.boolean()),
   /**
-   * The workloads that have not passed the release's trial (see trial.ts) yet. A Git source lists them in its status
-   * instead.
+   * The workloads that are still "on trial": they are monitored until they stay ready (see trial.ts). Not set for a
+   * deploy from Git, because the Git source tracks these workloads in its own status.
    */
   onTrial: z.optional(z.array(TrialWorkload).check(z.maxLength(maxTrialWorkloads))),
-  /** Set if the release was applied completely, but a workload in `onTrial` failed. It quotes no logs. */
+  /**
+   * Why a workload in `onTrial` failed. Set only if the release was applied completely. The text never contains log
+   * output.
+   */
   failure: z.optional(text(maxFailureLength)),
   images: z.array(ReleaseImage),
-  /** The Compose services that are not Jobs, but had exited with 0 before they were replaced, stopped or removed. */
+  /** The Compose services, other than Jobs, that ran to completion (exit code 0) during this release. */
   completed: z.optional(z.array(text(300))),
   /** The changed objects, with the names of their changed fields. */
   changes: z.array(z.object({ object: text(300), action: text(20), fields: z.array(text(200)) })),
-  /** Whether the release's Secret was written. */
+  /** Whether the release's objects were saved in a Secret, which a rollback needs. */
   isSaved: z.optional(z.boolean()),
 });
 export type Release = z.infer<typeof Release>;
@@ -76,7 +82,7 @@ export function parseReleases(stored: unknown): Release[] {
   }
 }
 
-/** Leaves out failed builds. The first release of the result is the current release. */
+/** Returns the releases without the failed builds. The first entry is the current release. */
 export const appliedReleases = (releases: readonly Release[]): Release[] =>
   releases.filter(({ isFailedBuild }) => !isFailedBuild);
 
@@ -103,7 +109,7 @@ export function keptReleases(releases: readonly Release[]): Release[] {
   return releases.filter((release) => kept.includes(release));
 }
 
-/** The images of the running release, and of the releases that are kept restorable. */
+/** Returns the images of the current release and of the newest successful releases, which a rollback may need. */
 export const neededImages = (releases: readonly Release[]): ReleaseImage[] =>
   [...appliedReleases(releases).slice(0, 1), ...newestDeployed(releases)].flatMap((release) => release.images);
 

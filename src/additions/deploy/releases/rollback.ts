@@ -36,7 +36,7 @@ export interface RollbackRequest {
   readonly runsJobs?: boolean | undefined;
   /** Whether to use the images that the tags point to now, instead of the images that the release ran. */
   readonly usesTags?: boolean | undefined;
-  /** Selects the workloads that may restart, with the images that the release ran (default: all). */
+  /** Selects the workloads that are pinned to the release's exact images and may be restarted (default: all). */
   readonly pins?: ((manifest: Manifest) => boolean) | undefined;
 }
 
@@ -68,7 +68,8 @@ export async function prepareRollback(
   const objects = content.objects.map((object) => ({ source: `release ${release.number}`, object }));
   const project = type === "compose" ? name : undefined;
   const { services, declared } = content;
-  // If the running release used rolling updates, so does the rollback.
+  // `overlapsVersions` turns on rolling updates. If only the current release sets it, use "asRunning", which keeps
+  // rolling updates for the services that have them now.
   const [current = release] = appliedReleases(releases);
   const overlapsVersions: Bundle["overlapsVersions"] =
     content.overlapsVersions ??
@@ -80,7 +81,8 @@ export async function prepareRollback(
   const skippedJobs = request.runsJobs ? [] : storedBundle.manifests.filter((one) => isOneShotStep(one, release));
   const notes = skippedNotes(skippedJobs, content);
   if (release.failure !== undefined) notes.push(`release ${release.number} failed when it ran: ${release.failure}`);
-  // A Compose service's template changes with its variables and files, so only manifests need a restart.
+  // Restart the workloads whose ConfigMaps or Secrets change. A Compose project does not need this, because its pod
+  // templates change whenever its variables or files do.
   const configs = project === undefined ? storedBundle.manifests.filter(isConfig) : [];
   await live.get(configs);
   const staleWorkloads = configs.length === 0 ? [] : workloadsWithChangedConfig(storedBundle.manifests, live.objects);
@@ -160,7 +162,8 @@ function chooseRelease(releases: readonly Release[], { id, number }: RollbackReq
     );
   if (release.isFailedBuild)
     throw new DeployError(`release ${number} cannot be restored, because its build failed. ${listHint}`);
-  // A release whose pods failed was applied completely, and the cause may have been elsewhere.
+  // Allow a failed release if only its pods failed (`failure` is set). Such a release was applied completely, and may
+  // have failed for an external reason.
   if (release.outcome !== "deployed" && release.failure === undefined)
     throw new DeployError(
       `release ${number} cannot be restored, because it ${release.outcome === "failed" ? "failed" : "did not finish"}. ${listHint}`,

@@ -1,6 +1,7 @@
 /**
- * Limits a release to the objects that editors of its namespace may write. Editors can also modify a stored release, so
- * a rollback must not apply anything that they could not apply themselves.
+ * Limits the objects in a release (a stored deploy) to those that a user with the namespace's `edit` role may write.
+ * Such a user can also modify a stored release, so a rollback must not apply anything that they could not apply
+ * themselves.
  */
 import type { ObjectRef } from "../manifest.ts";
 
@@ -18,5 +19,5 @@ const editableKinds: ReadonlyMap<string, readonly string[]> = new Map([
 export const isInScope = (namespace: string, object: ObjectRef): boolean =>
   object.namespace === namespace && editableKinds.get(object.apiVersion)?.includes(object.kind) === true;
 
-/** Returns a title such as "Deployment/web". */
+/** Returns a string such as "Deployment/web". */
 export const titleOfObject = ({ kind, name }: Pick<ObjectRef, "kind" | "name">): string => `${kind}/${name}`;

@@ -1,4 +1,7 @@
-/** Describes what runs after a deploy, in the form that a rollback applies. Pure. */
+/**
+ * Builds a snapshot of an app's objects after a deploy, so that a rollback can apply them again. This module does no
+ * I/O.
+ */
 import { anyObject } from "../../../client/rest/object.ts";
 import type { ServiceInfo } from "../../compose/mounts.ts";
 import type { Bundle } from "../bundle.ts";
@@ -21,8 +24,8 @@ export interface Snapshot {
 const [maxChanges, maxFields, maxImages] = [20, 8, 100];
 
 /**
- * Builds the snapshot. If the deploy applies only some services, the others are taken from the cluster, not from the
- * files.
+ * Builds the snapshot. If the filter `only` limits the deploy to some services, the other services are taken from the
+ * cluster, not from the files.
  */
 export function snapshotOf(bundle: Bundle, observed: Observed, only: PlanOptions["only"]): Snapshot {
   const isApplied = (manifest: Manifest) => only?.(manifest) !== false;
@@ -57,6 +60,7 @@ export function snapshotOf(bundle: Bundle, observed: Observed, only: PlanOptions
       imageVolumes: one.imageVolumes?.slice(),
     })),
     declared: [...bundle.declared],
+    // Store the rolling-update setting only if it is a boolean. Its string values are conditions for a single deploy.
     overlapsVersions: typeof bundle.overlapsVersions === "string" ? undefined : bundle.overlapsVersions,
     omitted: all
       .filter((one) => !stored.includes(one) && !isKind(one, "Namespace"))

@@ -23,7 +23,7 @@ export async function stopsOf(api: RestClient, { project, manifests }: Bundle): 
   });
 }
 
-/** Throws StoppedError if a service was stopped since `knownStops` was returned by `stopsOf`. */
+/** Throws StoppedError if a service has been newly stopped. `knownStopIds` is an earlier result of `listStopIds`. */
 export async function requireNoNewStop(api: RestClient, bundle: Bundle, knownStops: readonly string[]): Promise<void> {
   if ((await stopsOf(api, bundle)).some((stop) => !knownStops.includes(stop)))
     throw new StoppedError("a service was stopped");

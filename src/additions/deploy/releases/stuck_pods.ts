@@ -18,7 +18,7 @@ const controllerTimeoutMs = 30_000;
 
 const isObserved = (set: AnyObject | undefined) => set === undefined || isStatusCurrent(set);
 
-/** Whether the pod is not ready, and the StatefulSet would otherwise update it. */
+/** Whether the pod is due for an update by the StatefulSet, but is not ready. */
 function isStuck(set: AnyObject, pod: AnyObject): boolean {
   const [strategy] = listAt(set, "spec", "updateStrategy");
   const { name = "", labels, deletionTimestamp } = pod.metadata ?? {};
@@ -32,7 +32,10 @@ function isStuck(set: AnyObject, pod: AnyObject): boolean {
   );
 }
 
-/** The deletion is graceful, so a replacement starts only after the old pod has stopped. */
+/**
+ * Deletes the stuck pods of the StatefulSets in `manifests`. The deletion is graceful, so a replacement starts only
+ * after the old pod has stopped.
+ */
 export async function deleteStuckPods(context: DeployContext, manifests: readonly Manifest[]): Promise<void> {
   for (const manifest of manifests.filter((one) => isKind(one, "StatefulSet"))) {
     const { namespace = "" } = manifest;

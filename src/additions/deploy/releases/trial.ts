@@ -1,6 +1,6 @@
 /**
  * A trial monitors the workloads that a deploy has changed, until they are ready or have failed. See "Trials" in
- * DESIGN.md. Does no I/O.
+ * DESIGN.md. A "one-shot step" is a workload that runs to completion, such as a migration Job. This module does no I/O.
  */
 import type { AnyObject } from "../../../client/rest/object.ts";
 import { equalJson } from "../../../lib/json/fields.ts";
@@ -20,12 +20,15 @@ import { titleOfObject } from "./scope.ts";
 import type { LiveWorkload, Rollout } from "./workloads.ts";
 
 export interface Trial {
-  /** By the server's clock, as RFC 3339. */
+  /** The start time by the server's clock, as RFC 3339. */
   readonly startedAt: string;
   /** The number of the release that a rollback restores. */
   readonly fallback?: number | undefined;
   readonly workloads: readonly ObjectRef[];
-  /** The workloads that ran with a port before the deploy. They are not one-shot steps, even if they exit with 0. */
+  /**
+   * The workloads that were serving on a port before the deploy. They never count as one-shot steps, even if they exit
+   * with 0.
+   */
   readonly servers?: readonly ObjectRef[] | undefined;
   /** Describes a change that may have migrated the data. If it is set, the trial cannot end in a rollback. */
   readonly migration?: string | undefined;
@@ -61,16 +64,15 @@ export function verdictOf(
 ): Rollout | "passed" | "open" {
   const watched = new Set(trial.workloads.map(keyOf));
   const pending = rollouts.filter(({ object }) => watched.has(keyOf(object)));
-  // A crashing container looks ready between two crashes, but its app stays degraded.
+  // Also check the health state, which stays "degraded" while a container looks ready between two crashes.
   const isUnstable = workloads.some(({ ref, health }) => watched.has(keyOf(ref)) && health && hasProblem(health.state));
   const hasPassed = pending.length === 0 && !isUnstable && ageMs >= minTrialMs;
   return pending.find(({ isFailing }) => isFailing) ?? (hasPassed ? "passed" : "open");
 }
 
 /**
- * Returns why the data may have been migrated during the trial, which would make a rollback to `fallback` unsafe.
- * Undefined if nothing can have migrated it. `stored` are that release's objects, and `objects` are
- * the live workloads, pods, claims and ConfigMaps.
+ * Describes an event during the trial that may have migrated data, which makes a rollback to `fallback` unsafe. Returns
+ * undefined if there was no such event. `objects` are the live workloads, pods, PVCs and ConfigMaps.
  */
 export function possibleMigration(
   trial: Trial,
@@ -96,7 +98,8 @@ export function possibleMigration(
     if (kind === "CronJob" && isInTrial(fieldOf(workload.object, "status", "lastScheduleTime")))
       return `the CronJob ${name} has run`;
     const isServer = trial.servers?.some((one) => keyOf(one) === keyOf(refOf(workload)));
-    // A Compose service without `restart`, or with `on-failure`, is a Deployment whose pod stays completed.
+    // A Deployment with a Succeeded pod is also a one-shot step. Wherry leaves the pod completed if the Compose service
+    // has no `restart` policy, or has `on-failure`.
     const isOneShot = (pod: AnyObject) =>
       isOneShotStep(workload, fallback) ||
       (!isServer && fieldOf(pod, "status", "phase") === "Succeeded" && pod.metadata?.deletionTimestamp === undefined);
@@ -111,8 +114,8 @@ export function possibleMigration(
 }
 
 /**
- * Names a changed one-shot step that may still start, for example when its image arrives. A rollback would leave the
- * step in place, so it would then run beside the earlier release.
+ * Returns the name of a changed one-shot step that may still start, for example after its image is pulled. A rollback
+ * does not remove the step, so the step would run alongside the restored release.
  */
 export function pendingStep(trial: Trial, fallback: Release, objects: readonly LiveObject[]): string | undefined {
   return trial.workloads.find(({ kind, namespace, name }) => {
@@ -124,7 +127,10 @@ export function pendingStep(trial: Trial, fallback: Release, objects: readonly L
   })?.name;
 }
 
-/** Names a workload whose pod can write to a volume, and has started with another image than in `fallback`. */
+/**
+ * Returns a message if a pod with a writable volume has started with a different image than in `fallback`. The new
+ * image may have migrated the data.
+ */
 export function newImageOnVolume(
   workloads: readonly ObjectRef[],
   fallback: Release,
@@ -132,7 +138,7 @@ export function newImageOnVolume(
 ): string | undefined {
   for (const { kind, namespace, name } of workloads) {
     const workload = findIn(objects, kind, namespace, name);
-    // Jobs are not restored, so their earlier images do not run again.
+    // Skip Jobs, because a rollback does not restore them. A Job's old image therefore never runs on the new data.
     if (workload === undefined || kind === "Job") continue;
     const claims = imageVolumeClaims(objects, namespace, projectOf(workload));
     const hasImageVolume = claims.some((claim) => claim.workload === name);
@@ -154,7 +160,10 @@ function hasNewImage(fallback: Release, workload: LiveObject, pod: AnyObject, co
   return before?.id === undefined ? before?.image !== image : before.id !== imageIdOf(pod, container);
 }
 
-/** Whether a container's command, variables, volumes or ConfigMaps differ from those in the objects `stored`. */
+/**
+ * Whether an init container's inputs (command, variables, volumes and ConfigMaps) differ from those in the fallback
+ * release.
+ */
 function hasNewInput(
   stored: readonly AnyObject[],
   objects: readonly LiveObject[],
@@ -174,7 +183,7 @@ function hasNewInput(
   });
 }
 
-/** A pod that has only the inputs of one init container. */
+/** Builds a minimal Pod object that holds only the inputs of one init container, for comparison. */
 function inputOf(workload: AnyObject, name: string): AnyObject {
   const spec = podTemplateOf(workload)?.spec;
   const container = listAt(spec, "initContainers").find((one) => fieldOf(one, "name") === name);

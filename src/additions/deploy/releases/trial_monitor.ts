@@ -1,6 +1,7 @@
 /**
- * Runs on the leader, and checks the pods of new releases (their "trial", see trial.ts), because `compose up` and the
- * console do not wait for the result. It updates a release's outcome, and never rolls back.
+ * Runs on the leader, and monitors the pods of each new release until they stay ready. This period is the release's
+ * "trial" (see trial.ts). The monitor is needed because `compose up` and the console do not wait for the pods. It only
+ * updates the release's outcome, and never rolls back.
  */
 import type { Informer } from "../../../client/informer.ts";
 import type { RestClient } from "../../../client/rest/api_connection.ts";
@@ -20,13 +21,20 @@ export interface MonitorOptions {
 }
 
 const intervalMs = 16_000;
-/** Longer than a Deployment's default progress deadline. After this time, only the next deploy checks the release. */
+/**
+ * How long a release is monitored. This exceeds a Deployment's default progress deadline. Afterwards, the release is
+ * not checked again until the next deploy.
+ */
 const maxTrialMs = 20 * 60_000;
 
 interface OpenTrial {
   readonly record: Observed<ConfigMap>;
+  /** The release number. */
   readonly number: number;
-  /** When this leader first saw the release as applied. The release's own time comes from the client's clock. */
+  /**
+   * When this leader first saw that the release was applied. The release's own timestamp is not used, because it comes
+   * from the client's clock.
+   */
   readonly atMs: number;
 }
 

@@ -1,4 +1,7 @@
-/** Sets the outcome of a release that a user deployed, from the state of its workloads. */
+/**
+ * Marks a user's release as deployed or failed, based on the state of its workloads. A release is "on trial" until its
+ * changed workloads have stayed ready.
+ */
 import { rfc3339 } from "../../../env/clock.ts";
 import type { DeployContext } from "../context.ts";
 import type { DeploymentId } from "../record/record.ts";
@@ -11,7 +14,10 @@ type Context = Pick<DeployContext, "api" | "clock">;
 
 export const failureText = ({ object, message }: Rollout): string => `${object.kind} ${object.name}: ${message}`;
 
-/** Does nothing if a newer release was applied, because the verdict may then be about that release's pods. */
+/**
+ * Sets the outcome of release `number` from `verdict`, which is "passed" or the failure. Does nothing if a newer
+ * release was applied, because the verdict may then describe the newer release's pods.
+ */
 export async function storeVerdict({ api }: Context, id: DeploymentId, number: number, verdict: Rollout | "passed") {
   await updateReleases(api, id, (releases) =>
     withCurrentRelease(releases, (current) => {
@@ -24,8 +30,9 @@ export async function storeVerdict({ api }: Context, id: DeploymentId, number: n
 }
 
 /**
- * Checks the current release once, if it is on trial. `applied` is the release that the caller expects, and when it was
- * applied. Omit it if the pods are about to be replaced or stopped, so that no grace period applies.
+ * Checks the current release once, if it is on trial. `expectedRelease` gives the release's number and the time of its
+ * apply, which starts the grace period for crashes. Omit `expectedRelease` to skip the grace period, for example
+ * because the pods are about to be replaced or stopped.
  */
 export async function checkTrial(
   context: Context,
@@ -37,10 +44,11 @@ export async function checkTrial(
   const [nowMs, appliedMs] = [context.clock.now(), applied?.atMs ?? 0];
   const workloads = (release.onTrial ?? []).map((one) => ({ ...one, namespace: id.namespace }));
   const live = await readWorkloads(context.api, workloads, nowMs);
-  // A failed release has not recovered while a service with a port stays exited, even with code 0.
+  // If the release has already failed, it recovers only when its services with ports are running. Exit code 0 is not
+  // enough.
   const rollouts = rolloutsOf(live, rfc3339(appliedMs), nowMs, { portsMustServe: release.failure !== undefined });
   const verdict = verdictOf({ workloads }, rollouts, live, nowMs - appliedMs);
-  // A workload that was stopped or deleted no longer fails, but has not recovered.
+  // A failed release must not pass merely because its failing workload was stopped or deleted.
   const hasEvidence =
     live.length === workloads.length &&
     live.every(({ ref, health }) => ref.kind === "CronJob" || (health && health.state !== "stopped"));

@@ -1,4 +1,7 @@
-/** Rolls back a release whose new pods have failed (see trial.ts), unless the data may have been migrated. */
+/**
+ * Rolls back a release that has failed its trial, the period in which its new pods are monitored (see trial.ts). The
+ * rollback is skipped if the release may have migrated data.
+ */
 import { anyObject } from "../../../client/rest/object.ts";
 import { configMapKind } from "../../../kinds/core/config_map.ts";
 import { persistentVolumeClaimKind } from "../../../kinds/core/persistent_volume_claim.ts";
@@ -31,7 +34,7 @@ export async function listEvidence({ api }: DeployContext, { namespace }: Deploy
   return live;
 }
 
-/** Returns why the data may have been migrated during the trial. */
+/** Describes an event during the trial that may have migrated data. Returns undefined if there was no such event. */
 export async function findMigration(
   context: DeployContext,
   id: DeploymentId,
@@ -50,7 +53,10 @@ export async function findMigration(
 
 export type RollbackOutcome =
   | { readonly result: ApplyResult; readonly release: number }
-  /** `obstacle` completes "it was not rolled back, because ...". `migration` is set if the data may have changed. */
+  /**
+   * `obstacle` is the reason why there was no rollback, as a clause that follows "because". `migration` is set if the
+   * data may have changed.
+   */
   | { readonly obstacle: string; readonly migration?: string };
 
 export const noFallback = { obstacle: "no earlier release is known to work" } as const;
@@ -65,7 +71,10 @@ export interface FailedTrial {
   readonly options: PreviewOptions;
 }
 
-/** Restores the trial's fallback release, or returns what prevents that. Throws if a retry may succeed. */
+/**
+ * Restores the trial's fallback release, or returns the reason why it cannot be restored. Throws only for errors that
+ * are worth retrying.
+ */
 export async function rollBackTrial(
   context: DeployContext,
   { id, owner, trial, origin, isOwn, options }: FailedTrial,
@@ -84,7 +93,8 @@ export async function rollBackTrial(
       return { obstacle: `${migration}, so the data may no longer fit release ${number}`, migration };
     const step = pendingStep(trial, fallback, (await listWorkloads(context.api, id.namespace)).objects);
     if (step !== undefined) return { obstacle: `the one-shot step ${step} may still run` };
-    // The other workloads keep their pods, which may have started with a newer image of the same tag.
+    // Pin images only for the workloads on trial. The other workloads keep their pods, even if those pods run a newer
+    // image with the same tag.
     const pins = (manifest: Manifest) => trial.workloads.some((one) => keyOf(one) === keyOf(refOf(manifest)));
     const rollback = await prepareRollback(context, { id, owner, number, pins });
     if ((await stopsOf(context.api, rollback.bundle)).length > 0) return { obstacle: "a service was stopped" };

@@ -26,7 +26,7 @@ import { entranceOutcome } from "../execute/entrance_outcome.ts";
 import { keyOf, type ObjectRef, objectReference } from "../manifest.ts";
 import { containersOf } from "../record/workloads.ts";
 
-/** A workload that is failing or not ready yet, or an object whose host or port is in use. */
+/** A workload that is failing or not ready yet, or an Ingress or Service whose host or port is already in use. */
 export interface Rollout {
   readonly object: ObjectRef;
   readonly isFailing: boolean;
@@ -88,8 +88,9 @@ export async function readWorkloads(
 const startupGraceMs = 45_000;
 
 /**
- * Returns the workloads that are failing or not ready. A built Compose service with a port fails if it exits with 0.
- * `portsMustServe` extends that rule to services that the cluster has not built.
+ * Returns the workloads that are failing or not ready. A Compose service with a port counts as failing even if it exits
+ * with 0. By default, this rule covers only images that were built in the cluster. With `portsMustServe`, it covers all
+ * images.
  */
 export function rolloutsOf(
   workloads: readonly LiveWorkload[],

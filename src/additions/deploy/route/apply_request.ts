@@ -93,8 +93,8 @@ function describeFailure(failure: Extract<Conclusion, { outcome: "failed" }>): s
 }
 
 /**
- * Runs the request's builds, and returns the final bundle with its digest. The user's digest describes the bundle with
- * placeholder images, so that bundle is checked before the builds, and again after them.
+ * Runs the request's builds, and returns the final bundle with its digest. The user approved a preview with placeholder
+ * images. That preview's digest is verified both before and after the builds.
  */
 async function withBuiltImages(context: DeployContext, loaded: RequestToApply, origin: ReleaseOrigin) {
   const { bundle, digest, options, buildPlan } = loaded;
@@ -108,7 +108,8 @@ async function withBuiltImages(context: DeployContext, loaded: RequestToApply, o
   });
   const built = { bundle: await loaded.bundleWith(images), builds, buildLog: log };
   if (digest === undefined) return { ...built, digest };
-  // Compute the final digest first, so that any change in the cluster invalidates at least one of the two digests.
+  // Compute the final digest before verifying the user's digest again. In this order, a concurrent change in the
+  // cluster always invalidates at least one of the two.
   const finalPreview = await preview(context, built.bundle, options);
   await requireCurrentPreview();
   return { ...built, digest: finalPreview.digest };

@@ -28,11 +28,14 @@ export interface LoadOptions {
 }
 
 export interface LoadedRequest {
-  /** Has a placeholder image for each service that must be built. */
+  /** The objects to apply, with a placeholder image for each service that must be built. */
   readonly bundle: Bundle;
   /** Where the files are saved for later editing. */
   readonly saved: SavedName | undefined;
-  /** The domain to save. It names its Compose service, so that a later edit cannot move it to another service. */
+  /**
+   * The domain to save. For a Compose project it has the form SERVICE=HOST, so that a later edit cannot move the domain
+   * to another service.
+   */
   readonly host: string | undefined;
   readonly options: PreviewOptions;
   /** Undefined if no service has a build. */
@@ -51,6 +54,7 @@ export async function loadRequest(
   const { api } = context;
   const { variables = {}, namespace, allow, prune: prunes, recreate = false } = request;
   const input = inputOf(request);
+  // A "guest" is a Compose service that runs in another service's pod.
   const readInput = withRunningGuestsPreserved(api, readFiles, namespace);
   const load = async (images?: BuiltImages) => {
     const reader = async (values: typeof variables) => {
@@ -77,8 +81,8 @@ export async function loadRequest(
 }
 
 /**
- * A Dockerfile does not declare its app's variables. This declares those of the previous deploy, so that the planner
- * reports a hazard for each one that the request omits.
+ * Adds the previous deploy's variable names to a Dockerfile app, because a Dockerfile does not declare its variables.
+ * The planner then asks for confirmation if the request omits one of these variables.
  */
 async function withExpectedVariables(api: RestClient, bundle: Bundle): Promise<Bundle> {
   const record = await readRecord(api, { type: "compose", name: bundle.project ?? "", namespace: bundle.namespace });
@@ -92,7 +96,10 @@ async function withExpectedVariables(api: RestClient, bundle: Bundle): Promise<B
   return { ...bundle, services };
 }
 
-/** Lists the saved variables that the request omits and .env sets. An uploaded .env often has development values. */
+/**
+ * Lists the variables whose saved value would be replaced by the uploaded .env file, because the request does not set
+ * them. This is risky, because a .env file often holds development values.
+ */
 async function findReplacedByDotEnv(api: RestClient, saved: SavedName, read: ReadResult, request: DeployRequest) {
   const fromDotEnv = read.variables.filter(
     ({ name, isInEnvFile }) => isInEnvFile && request.variables?.[name] === undefined,

@@ -19,13 +19,13 @@ export const maxRequestBytes = 900_000;
 /** The label on the Secret that stores a deployment's last DeployRequest. Its value is the deployment's name. */
 export const savedFilesLabel = "wherry.io/deployed-files";
 export const savedRequestKey = "request.json";
-/** The key in that Secret that lists the objects of a set of manifests, as ObjectRefs. */
+/** The key in that Secret for the deployed objects, as a list of ObjectRefs. Used only for plain manifests. */
 export const savedObjectsKey = "objects.json";
 export const savedFilesSecret = (name: string) => `wherry-deploy-${name}`;
 
 /**
- * The label on the Secret that stores a project's generated variables, one per key. Its value is the same as the
- * project label's.
+ * The label on the Secret that stores a project's generated variables, one per key. The label's value is the normalized
+ * project name.
  */
 export const generatedValuesLabel = "wherry.io/generated-values";
 export const generatedValuesSecret = (project: string) => `wherry-generated-${project}`;
@@ -54,7 +54,10 @@ export interface DeployRequest extends DomainOptions {
   readonly namespace?: string | undefined;
   /** Whether a Compose service that has both `image` and `build` is built. Otherwise it runs its `image`. */
   readonly buildsNamedImages?: boolean | undefined;
-  /** The earlier builds that may be reused (default: those of the saved request). The server sets it when it saves. */
+  /**
+   * The earlier builds that may be reused (default: those of the saved request). The server fills in this field when it
+   * saves the request.
+   */
   readonly builds?: readonly SavedBuild[] | undefined;
   /** The IDs of the confirmed hazards. This and the following fields are not saved. */
   readonly allow?: readonly string[] | undefined;
@@ -66,12 +69,15 @@ export interface DeployRequest extends DomainOptions {
   readonly recreate?: boolean | undefined;
 }
 
-/** The body of `preview-removal`, which responds with a Preview, and of `remove`, which responds as `apply` does. */
+/**
+ * The body of `preview-removal` and `remove`. `preview-removal` responds with a Preview, and `remove` streams
+ * ApplyEvents.
+ */
 export interface RemoveRequest extends RemovalRequest {
   readonly digest?: string | undefined;
 }
 
-/** The body of `stop` and `start`, which respond as `apply` does. They need no files. */
+/** The body of `stop` and `start`. Both stream ApplyEvents, and need no files. */
 export interface ProjectRequest {
   readonly namespace: string;
   readonly project: string;
@@ -94,11 +100,11 @@ export interface ReleaseLog {
   readonly buildLog: string;
 }
 
-/** The body of `preview-rollback`, and of `rollback`, which responds as `apply` does. */
+/** The body of `preview-rollback` and `rollback`. `rollback` streams ApplyEvents. */
 export interface ReleaseRollbackRequest extends ReleaseRequest, Pick<DeployRequest, "allow" | "digest" | "prune"> {
-  /** As `wherry rollback --run-jobs`. */
+  /** Whether to also restore Jobs and other one-shot steps, which may then run again. */
   readonly runJobs?: boolean | undefined;
-  /** As `wherry rollback --by-tag`. */
+  /** Whether to use the images that the tags point to now, instead of the exact images that the release ran. */
   readonly byTag?: boolean | undefined;
 }
 
@@ -122,7 +128,7 @@ export interface Inspection {
 
 /** The response to `preview`. If the `preview` field is missing, `problem` gives the reason. */
 export interface PreviewResponse extends Inspection {
-  /** The services that the apply builds first. The preview has placeholders for their images. */
+  /** The services that must be built before the apply. The preview has placeholders for their images. */
   readonly servicesToBuild?: readonly string[] | undefined;
   readonly preview?: Preview | undefined;
 }
@@ -146,7 +152,7 @@ export const runParameter = "run";
 export const savedHistoryKey = "history.json";
 
 export interface PastDeployment {
-  /** When it finished, as RFC 3339. */
+  /** When the deploy finished, as RFC 3339. */
   readonly at: string;
   readonly user: string;
   readonly isOk: boolean;

@@ -21,6 +21,7 @@ const File = z
     isExecutable: z.boolean().optional(),
   })
   .refine(({ text, base64 }) => (text === undefined) !== (base64 === undefined), "expected either text or base64");
+/** A "hazard" is a risky change that the user must confirm. */
 const ConfirmedHazardIds = z.array(ShortString).max(500).optional();
 const Request = z.strictObject({
   files: z
@@ -73,7 +74,9 @@ const Removal = z
     project: ProjectName.optional(),
     workloads: z.array(WorkloadRef).max(500).optional(),
     volumes: z.boolean().optional(),
+    // Deletes a volume only if its data can be restored from the trash.
     onlyToTrash: z.boolean().optional(),
+    // Also deletes the saved files, the variables and the deployment record.
     forgets: z.boolean().optional(),
     allow: ConfirmedHazardIds,
     digest: ShortString.optional(),

@@ -291,6 +291,7 @@ test("keeps generated variables stable across previews, redeploys and removals",
     expect(await names("/api/v1/namespaces/shop/pods")).toEqual([]);
     await stream("start");
 
+    // `forgets` also deletes the saved files. The generated password must survive, because the volume still exists.
     await stream("remove", { forgets: true });
     expect(await names(secrets)).toEqual(["wherry-generated-shop"]);
     expect((await apply(template("nginx:1"))).at(-1)).toBe("ok");

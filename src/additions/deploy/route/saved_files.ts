@@ -47,7 +47,7 @@ export function objectsIn(secret: AnyObject | undefined, ownNamespace: string): 
   }
 }
 
-/** Returns the request without the options that apply to one deploy only. */
+/** Returns the request without its one-time options, which are not saved. */
 export function savedPartOf({ allow, digest, prune, recreate, ...saved }: DeployRequest): DeployRequest {
   return saved;
 }

@@ -60,7 +60,7 @@ export interface Caller {
 type Variables = Readonly<Record<string, string>>;
 
 const [maxRequests, maxRequestsPerUser] = [8, 3];
-/** The time limit for a preview. It is below the one minute after which the API server responds with 504. */
+/** The time limit for a preview. It is just below the API server's own timeout of one minute. */
 const previewTimeoutMs = 55_000;
 const applyTimeoutMs = 30 * 60_000;
 
@@ -76,8 +76,8 @@ export class DeployService {
   inspect(caller: Caller, request: DeployRequest): Promise<Inspection> {
     const run = this.#admit(caller, previewTimeoutMs);
     return run(async () => {
-      // Use a placeholder project name. The user may not have entered a name yet, but the conversion must complete in
-      // order to list the files that it needs.
+      // Use a placeholder project name, because the user may not have entered a name yet. Without a name, parsing would
+      // stop before it has found all of the required files.
       const read = await readWithPlaceholders(this.#reader(request, "unnamed"), request.variables ?? {});
       return { ...inspectionOf(read), project: read.project === "unnamed" ? undefined : read.project };
     });
@@ -175,7 +175,7 @@ export class DeployService {
   async #planRollback(context: DeployContext, { id, prune, runJobs, byTag, ...rest }: ReleaseRollbackRequest) {
     const record = await readRecord(context.api, id);
     if (record === undefined) {
-      // This throws if the caller lacks the right to read the record, which `readRecord` does not report.
+      // `readRecord` also returns undefined on 403 Forbidden. Read the record directly, so that this error is thrown.
       await findObject(context.api, recordPath(id));
       throw new DeployError(`the namespace ${id.namespace} has no app ${id.name}`);
     }

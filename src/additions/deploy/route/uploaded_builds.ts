@@ -24,7 +24,7 @@ export interface BuildPlan {
   readonly reused: readonly SavedBuild[];
 }
 
-/** Limits the build output that a run streams, because the server keeps a run's events in memory. */
+/** The limits on streamed build output. They are needed because the server keeps all streamed events in memory. */
 const [maxStreamedLength, failureTailLength] = [200_000, 10_000];
 
 const unknownImage = { architecture: "", sizeBytes: 0, ports: [], volumes: [] };
@@ -39,19 +39,19 @@ export async function planBuilds(
   const reusable = rebuildsAll ? [] : await stillInUse(context, project.bundle.namespace, earlier);
   const reused: SavedBuild[] = [];
   const withCache: BuildServicesOptions["withCache"] = async (build) => {
-    // Yield to the event loop, because hashing files in memory needs no I/O.
+    // Yield to the event loop explicitly. Hashing in-memory files does no I/O, so it would otherwise block the server.
     await sleep(context.clock, 0);
     const fingerprint = await fingerprintOf(build);
     const match = reusable.find((one) => one.fingerprint === fingerprint);
     if (match !== undefined) reused.push(match);
-    // The tag makes the preview's digest cover the files that only the build reads.
+    // Put the fingerprint in the placeholder's tag, so that the preview's digest changes if any build input changes.
     return match?.built ?? { ...unknownImage, image: `${placeholderImage}:${fingerprint.slice(0, 12)}` };
   };
   const planned = await buildServices(context, { ...project, withCache }).catch((error: unknown) => {
     throw error instanceof ServiceBuildFailed ? new DeployError(error.message) : error;
   });
   const pending = Object.entries(planned.images).filter(([, { image }]) => image.startsWith(placeholderImage));
-  // A placeholder has only a name, because its ports and volumes are unknown rather than empty.
+  // Keep only the name of each placeholder. Empty lists would wrongly state that the image has no ports or volumes.
   const placeholders = Object.fromEntries(pending.map(([service, { image }]) => [service, { image }]));
   return {
     project,
@@ -67,7 +67,7 @@ async function fingerprintOf({ spec, context }: PreparedBuild): Promise<string> 
   return hash.digest().toHex();
 }
 
-/** Returns the builds whose image a workload refers to. Any other image may have been garbage-collected. */
+/** Returns the builds whose images are still used by a workload. Any other image may have been garbage-collected. */
 async function stillInUse({ api }: DeployContext, namespace: string, builds: readonly SavedBuild[]) {
   if (builds.length === 0) return [];
   const { objects } = await listWorkloads(api, namespace);
@@ -91,6 +91,8 @@ export async function runBuilds(context: DeployContext, plan: BuildPlan, send: (
       onEvent: (event) => {
         if (event.type === "log") sendLog(event.text);
         if (event.type === "warning") send({ type: "note", text: event.message });
+        // "placed" means that the build was assigned to a node. `ahead` counts the builds before it in that node's
+        // queue.
         if (event.type === "placed" && event.ahead > 0) sendLog(`Waiting for other builds on ${event.node}\n`);
       },
       withCache: async (build, run) => {

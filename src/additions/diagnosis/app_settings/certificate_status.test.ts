@@ -9,6 +9,10 @@ const managed = ingressOf("web", { paths, annotations: { "wherry.io/tls": "auto"
 const withUserSecret = ingressOf("own", { paths, tls: [{ hosts: [host], secretName: "mine" }] });
 const atMinute = (minute: number) => `2026-01-01T00:0${minute}:00Z`;
 
+/**
+ * Returns the certificate's state, or the reason if it is failing. `secret` is the Secret's metadata: null if the
+ * Secret is missing, and undefined if it is unreadable. Each event is a [reason, message] pair, oldest first.
+ */
 function stateOf(
   ingress: typeof withUserSecret,
   secret: CertificateInput["secret"],

@@ -25,7 +25,7 @@ export function tlsSecretName({ metadata, spec: { tls = [] } }: Observed<Ingress
 const issuanceFailureReasons = ["CertificateWaits", "CertificateFailed", "CertificateRefused"];
 const secretFailureReasons = ["TLSSecretUnusable", "TLSCertificateEnded", "TLSHostMismatch"];
 
-/** The time within which a new certificate request has almost always produced a success or failure event. */
+/** How long to wait for the first success or failure event after a certificate is requested. */
 const firstEventTimeoutMs = 45_000;
 
 export interface CertificateInput {
@@ -41,13 +41,14 @@ export function certificateStatus({ ingress, host, events, secret, nowMs }: Cert
   const secretName = tlsSecretName(ingress, host);
   if (secretName === undefined) return { state: "none" };
   const { uid, annotations = {}, creationTimestamp } = ingress.metadata;
+  // How Wherry issues the certificate. Undefined if the user or cert-manager provides the Secret.
   const mode = annotations[tlsAnnotation];
   const otherHosts = (ingress.spec.rules ?? []).flatMap((rule) => (rule.host && rule.host !== host ? rule.host : []));
   const isAboutHost = ({ message = "" }: Observed<Event>) =>
     mentions(message, host) || !otherHosts.some((other) => mentions(message, other));
   const failureReasons = mode === undefined ? secretFailureReasons : issuanceFailureReasons;
-  // No event is emitted when a user repairs a Secret that they provide, so ignore failure events from before the
-  // Secret's last write.
+  // For a user-provided Secret, ignore failure events from before its last write. That write may have repaired the
+  // Secret, and no event reports a repair.
   const writes = mode === undefined ? (secret?.managedFields ?? []) : [];
   const lastWriteMs = Math.max(0, ...writes.map(({ time }) => Date.parse(time ?? "") || 0));
   const isFailure = (event: Observed<Event>) =>
@@ -73,6 +74,8 @@ export function certificateStatus({ ingress, host, events, secret, nowMs }: Cert
   const isLeftOver = (secret?.creationTimestamp ?? creationTimestamp) < creationTimestamp;
   const isUnconfirmed =
     isLeftOver && latestEvent === undefined && nowMs - Date.parse(creationTimestamp) < firstEventTimeoutMs;
+  // The Secret's label records how its certificate was issued. If the mode has changed since, a new certificate is
+  // pending.
   const isReady = secret !== null && !isUnconfirmed && (secret.labels?.[tlsAnnotation] ?? mode) === mode;
   return { state: isReady ? "ready" : "pending" };
 }

@@ -32,6 +32,7 @@ test.each([
   expect(scaleWarning(workload, replicas, [])).toBeUndefined();
 });
 
+// Here, an image volume is a PVC that Wherry creates for a Dockerfile VOLUME of a Compose service.
 test("warns about a Compose service's own image volumes, but not another service's", () => {
   const imageVolumeClaim = (name: string) => ({
     metadata: { name, labels: { ...labels, "compose.wherry.io/image-volume": "true" } },

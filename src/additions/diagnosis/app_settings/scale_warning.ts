@@ -20,8 +20,8 @@ export interface Scalable extends Metadata {
 }
 
 /**
- * Matches host paths that hold no application data, although they are often mounted writable: sockets, devices and host
- * settings.
+ * Matches the host paths of sockets, devices and host settings. They are often mounted writable, but hold no
+ * application data.
  */
 const systemPath = /\.sock$|^\/(dev|proc|sys|run|var\/run)(\/|$)|^\/etc\/(localtime|timezone)$/;
 

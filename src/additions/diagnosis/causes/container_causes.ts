@@ -143,7 +143,7 @@ function imageCause(observation: Observation, pod: Observed<Pod>, { name }: Stat
   };
 }
 
-/** Explains a failed pull whose cause is not the image's name, such as a rate limit or a full disk. */
+/** Explains a pull that failed because of the registry or the node, for example a rate limit or a full disk. */
 function registryOrDiskCause(pod: Observed<Pod>, image: string, evidence: string): Cause | undefined {
   const pushRemedy = (text: string) => ({ text, command: command(["push", image]) });
   if (isRateLimit(evidence))
@@ -254,7 +254,10 @@ function fullDiskCause(observation: Observation, pod: Observed<Pod>, status: Sta
 
 type Volume = NonNullable<Observed<Pod>["spec"]["volumes"]>[number];
 
-/** Returns the volume that contains a path from the log line. If mounts are nested, the deepest mount is used. */
+/**
+ * Finds the file paths in a log line, and returns the volume that holds one of them. If mounts are nested, the deepest
+ * mount is used.
+ */
 function volumeIn(line: string, { spec }: Observed<Pod>, container: string): Volume | undefined {
   const { volumeMounts = [] } =
     [...(spec.initContainers ?? []), ...spec.containers].find(({ name }) => name === container) ?? {};

@@ -303,9 +303,11 @@ test("a recovered app still shows a crash from days ago and its last log lines",
     },
     involvedObject: { kind: "Pod", name, fieldPath: "spec.containers{app}" },
     reason,
+    // The name's length serves as the exit code, so that the timeline shows which pod an event came from.
     message: `the container app exited: exit code ${name.length}`,
     lastTimestamp: timeAgo(3000),
   });
+  // Only the first pod belongs to "shop". The other two merely have names with the same prefix.
   const past = [crash("shop-7d8c7dc949-lcp6p"), crash("shop-front-7d8c7dc949-lcp6p"), crash("shop-window")];
   const diagnosis = diagnose(shop({ observation: { pastEvents: past } }));
   expect(diagnosis.healthy).toBe(true);

@@ -26,6 +26,7 @@ import { timelineOf } from "./timeline.ts";
  */
 export function diagnose(fullObservation: Observation): Diagnosis {
   const health = healthOf(fullObservation);
+  // `health.pods` omits failed pods that have since been superseded.
   const observation = { ...fullObservation, pods: health?.pods ?? fullObservation.pods };
   const { subject, workload, pods, lastLogLines, nowMs } = observation;
   const activePods = pods.filter((pod) => !isDone(pod));
@@ -33,6 +34,7 @@ export function diagnose(fullObservation: Observation): Diagnosis {
   const desiredCount = workload?.replicas ?? activePods.length;
   const readyCount = activePods.filter(isReady).length;
   const volumeProblems = [
+    // A volume is "held" while a move, restore or rollback locks it.
     ...heldVolumeCauses(observation),
     ...volumeCauses(observation),
     ...replicaCauses(observation),
@@ -40,8 +42,8 @@ export function diagnose(fullObservation: Observation): Diagnosis {
   // Ignore pods that are stuck in Terminating if the workload has already replaced them.
   const isReplaced = subject.kind !== "Pod" && subject.kind !== "Node" && readyCount > 0 && readyCount >= desiredCount;
   const stuckPodProblems = isReplaced ? [] : stuckPodCauses(observation);
-  // List a stuck pod first only if it prevents a replacement from being created. Otherwise list the replacement's own
-  // problem first.
+  // A stuck pod can prevent its replacement from being created. In that case, it is listed early among the causes.
+  // Otherwise it is listed after the problems of the replacement pod.
   const isReplacementBlocked = activePods.length < Math.max(1, desiredCount);
   const isVolumeUnavailable = volumeProblems.some(({ id }) => id !== "VolumeDirectoryMissing");
   const creationProblems = creationCauses(observation);
@@ -119,7 +121,7 @@ function nodeState({ nodes, subject }: Observation, ready: number, pods: readonl
 const firstNonEmpty = (...lists: readonly (readonly Cause[])[]) => lists.find((list) => list.length > 0) ?? [];
 const podCount = (count: number) => `${count} pod${count === 1 ? "" : "s"}`;
 
-/** Lists a node's failing pods as a single cause. It does not diagnose them, but suggests the command that does. */
+/** Reports all failing pods of a node as a single cause, and suggests `wherry why` for diagnosing each pod. */
 function failingPodCauses({ pods, nowMs }: Observation): Cause[] {
   const failing = pods.filter((pod) => !isDone(pod) && isPodFailing(pod, nowMs));
   const [first] = failing;

@@ -19,8 +19,8 @@ const generatedSuffix = new RegExp(
 );
 
 /**
- * Returns a predicate for whether an object name belongs to the diagnosed object, or to one of its current or former
- * dependents.
+ * Returns a predicate that matches the names of the diagnosed object and its dependents. Deleted dependents are
+ * recognised by their generated name suffix.
  */
 export function ownNameMatcher({ subject, workload, pods, claims }: SubjectObjects): (name: string) => boolean {
   const names = new Set([
@@ -39,7 +39,7 @@ export const isCrash = ({ reason }: Observed<Event>) => reason === crashReason;
 
 const maxPastLogs = 2;
 
-/** The last log lines of past crashes, newest first, except for containers that are already reported. */
+/** Returns the last log lines of past crashes, newest first. Skips the containers that are already in `reported`. */
 export function pastLogLines(observation: Observation, reported: readonly LastLogLines[]): LastLogLines[] {
   const isOwn = ownNameMatcher(observation);
   return observation.pastEvents

@@ -16,7 +16,7 @@ export const tlsSecretSelector = "type=kubernetes.io/tls";
 /** The media type that requests only the metadata of the listed objects. */
 export const metadataList = "application/json;as=PartialObjectMetadataList;v=v1;g=meta.k8s.io";
 
-/** Whether Wherry or cert-manager is to issue the Ingress's certificate. */
+/** Whether the Ingress's annotations ask Wherry or cert-manager to issue a certificate. */
 export function requestsCertificate({ metadata: { annotations = {} } }: Observed<Ingress>): boolean {
   return [tlsAnnotation, "cert-manager.io/issuer", "cert-manager.io/cluster-issuer"].some((key) => key in annotations);
 }
@@ -43,6 +43,7 @@ function rejectedHostProblems(
     .filter(({ reason = "" }) => reason === rejectionEndedReason || rejectionReasons.includes(reason))
     .sort((a, b) => lastSeenMs(b) - lastSeenMs(a));
   if (latestEvent === undefined || latestEvent.reason === rejectionEndedReason) return [];
+  // The event is repeated for as long as the rejection lasts, so an old event no longer applies.
   if (nowMs - lastSeenMs(latestEvent) > 2 * rejectionRepeatMs) return [];
   const isPartlyServed = (status?.loadBalancer?.ingress ?? []).length > 0;
   return [
@@ -105,6 +106,8 @@ function certificateProblems({ events = [], tlsSecrets, nowMs }: Reachability, i
   const exists = (secret: string) =>
     tlsSecrets?.some(({ metadata }) => metadata.name === secret && metadata.namespace === namespace);
   const areAllSecretsMissing = secrets.every((secret) => exists(secret) === false);
+  // The latest event decides whether there is a problem. Without an event, there is one only if all Secrets are
+  // missing.
   if (latestEvent === undefined ? !areAllSecretsMissing : !isFailure(latestEvent.reason)) return [];
   const isOrdering = latestEvent === undefined && isWithinGrace(creationTimestamp, nowMs);
   return [

@@ -12,7 +12,7 @@ interface MissingReference {
   readonly key: string | undefined;
 }
 
-/** Reports a missing Secret or ConfigMap, or a missing key in one, that prevents a container from starting. */
+/** Reports a container that cannot start because a Secret, a ConfigMap or one of their keys is missing. */
 export function missingObjectCause(observation: Observation, pod: Observed<Pod>, status: Status): Cause | undefined {
   const waiting = status.state?.waiting;
   if (waiting === undefined) return undefined;

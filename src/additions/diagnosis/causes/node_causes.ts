@@ -6,7 +6,8 @@ import type { Observation } from "../observation.ts";
 import { isDone, isReady } from "../pod_view.ts";
 
 /**
- * Returns the problems of the diagnosed node. For a workload or a pod, checks the nodes of its unready pods instead.
+ * Returns node problems. If a node is being diagnosed, checks that node. If a workload or a pod is being diagnosed,
+ * checks the nodes of its unready pods.
  */
 export function nodeCauses(observation: Observation): Cause[] {
   const { subject, pods, nodes } = observation;

@@ -49,7 +49,8 @@ export function probeCause(observation: Observation, pod: Observed<Pod>, status:
 }
 
 /**
- * Describes the probe. `wrongPort` is set if the connection was refused and the container declares only other ports.
+ * Returns the probe's action as `text`, such as " (GET /up on port 80)". Also returns the probed port as `wrongPort` if
+ * the connection was refused and the container declares ports, but not that port.
  */
 function describeProbe(
   { ports = [] }: DeepReadonly<Container>,

@@ -117,7 +117,8 @@ function claimCauses(observation: Observation): Cause[] {
     const className = claim.spec.storageClassName;
     const isClassMissing = className !== undefined && className !== "" && !classNames.includes(className);
     const bindingMode = storageClasses.find(({ metadata }) => metadata.name === className)?.volumeBindingMode;
-    // A WaitForFirstConsumer PVC is bound only after its pod is scheduled, so something else is blocking the pod.
+    // Do not report a WaitForFirstConsumer PVC. It is bound only after its pod is scheduled, so it is not what blocks
+    // the pod.
     if (problem === undefined && !isClassMissing && bindingMode === "WaitForFirstConsumer") return [];
     return [
       {

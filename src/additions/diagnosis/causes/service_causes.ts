@@ -23,8 +23,8 @@ export function serviceProblems(input: Reachability): Problem[] {
     return { service, selectorCause, portProblems, works };
   });
   const impactOf = (isNeeded: boolean) => (isNeeded || !checks.some(({ works }) => works) ? "down" : "degraded");
-  // A container without a readiness probe is ready before its process listens, so a closed port is normal just after it
-  // starts.
+  // A closed port is normal just after a container starts. Without a readiness probe, the container is ready before its
+  // process listens.
   const hasJustStarted = input.pods.some((pod) =>
     statusesOf(pod).some(({ state }) => isWithinGrace(state?.running?.startedAt, nowMs)),
   );
@@ -55,7 +55,8 @@ function missingAddressProblems(
   const unassignedCondition = service.status?.conditions?.find(
     (one) => one.type === "AddressAssigned" && one.status === "False",
   );
-  // With externalTrafficPolicy Local, the reason NoNode is only a consequence of having no ready pod.
+  // Skip the reason NoNode (no node can serve the Service) if no pod is ready. With externalTrafficPolicy Local, the
+  // unready pods are the real cause.
   if (unassignedCondition?.reason === "NoNode" && !pods.some(isReady)) return [];
   const isOnlyEntryPoint = ingresses.length === 0 && !services.some(hasAddress);
   const isNew = isWithinGrace(creationTimestamp, nowMs);

@@ -51,7 +51,10 @@ export function timelineOf(observation: Observation): Step[] {
   return [...merged.values()].sort((a, b) => a.atMs - b.atMs);
 }
 
-/** Masks generated name suffixes, durations and long numbers, so that steps of successive pods are merged. */
+/**
+ * Returns the key by which repeated steps are merged. It masks generated name suffixes, durations and long numbers,
+ * because they differ from pod to pod.
+ */
 function mergeKeyOf(text: string): string {
   return text.replace(/-[bcdf-hj-np-tv-xz24-9]{5}\b/g, "-*").replace(/\d+m?s\b|\b\d{4,}\b/g, "*");
 }
@@ -69,7 +72,8 @@ function userChangeSteps({ workload, configObjects }: Observation): Step[] {
     const note = revision.isTimeUnknown === true ? " (a rollback, at this time or later)" : "";
     steps.push({ atMs: revision.atMs, text: text + note, count: 1 });
   }
-  // Ignore a write within the first second, because a tool may write an object twice while creating it.
+  // A write within a second of creation does not count as a change, because a tool may write an object twice while
+  // creating it.
   for (const { kind, name, createdMs, changedMs } of configObjects)
     if (changedMs !== undefined && changedMs > createdMs + 1000)
       steps.push({ atMs: changedMs, text: `the ${kind} ${name} was changed`, count: 1 });
@@ -147,7 +151,7 @@ function eventSteps(observation: Observation): Step[] {
     }));
 }
 
-/** Rewrites a crash message from an earlier release, which said "ended" and described exit code 143 differently. */
+/** Converts a crash message from an older Wherry version to the current wording, so that duplicates are recognised. */
 const updateOldWording = (message: string) =>
   message.replace(" ended: ", " exited: ").replace(/(?<=exit code 143), .*/, ", it received SIGTERM");
 

@@ -69,6 +69,7 @@ function workloadFindings(
   if (readyCount >= desiredCount) return [];
   const { namespace = "default", name } = metadata;
   const workloadPods = pods.filter((pod) => pod.metadata.namespace === namespace && hasLabels(pod, labels));
+  // A pod that ran to completion, such as a one-shot Compose service, counts as healthy.
   if (readyCount + workloadPods.filter(hasFinished).length >= desiredCount) return [];
   const failingPod = workloadPods.find((pod) => !isReady(pod) && !isDone(pod));
   const reasonSuffix = failingPod === undefined ? "" : `: ${podSummary(failingPod).status}`;
@@ -91,7 +92,10 @@ function hasLabels({ metadata }: Observed<Pod>, labels: WorkloadStatus["labels"]
   return requiredLabels.length > 0 && requiredLabels.every(([key, value]) => metadata.labels?.[key] === value);
 }
 
-/** Reports a pod that is not ready and has no controller to re-create it. */
+/**
+ * Reports a pod that is not ready and has no controller to re-create it. Wherry's image pull pods are skipped, because
+ * they are not meant to become ready.
+ */
 function unmanagedPodFindings(pod: Observed<Pod>): Finding[] {
   const { namespace = "default", name, ownerReferences = [] } = pod.metadata;
   const isOwned = ownerReferences.some(({ controller, kind }) => controller === true && kind !== "Node");

@@ -1,4 +1,4 @@
-/** Reports what this host lacks for building images. */
+/** Reports that Docker's buildx plugin, which is needed to build images, is missing on this host. */
 import type { Finding } from "../finding.ts";
 
 /** `hasBuildx` is undefined if the host was not inspected. */

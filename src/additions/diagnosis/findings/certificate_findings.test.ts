@@ -3,6 +3,9 @@ import { certificateFindings, clusterCaName, isRenewedAutomatically } from "./ce
 
 const dayMs = 86_400_000;
 
+/**
+ * Returns the finding IDs for a certificate with `remainingDays` left. "CertificateEnds" means that it expires soon.
+ */
 function findingIds(lifetimeDays: number, leftDays: number, isRenewedAutomatically: boolean): string[] {
   const notAfterMs = lifetimeDays * dayMs;
   const certificate = { name: "c", notBeforeMs: 0, notAfterMs, command: "", isRenewedAutomatically };

@@ -14,7 +14,10 @@ export interface CertificateView {
 
 type Strings = Readonly<Record<string, string>> | undefined;
 
-/** Whether Wherry or cert-manager issued the Secret with this metadata. */
+/**
+ * Whether a TLS Secret is renewed automatically, which is the case if Wherry or cert-manager issued it. Wherry marks
+ * its Secrets with a label that has the same key as `tlsAnnotation`.
+ */
 export function isRenewedAutomatically(metadata: {
   readonly labels?: Strings;
   readonly annotations?: Strings;
@@ -35,9 +38,9 @@ const hourMs = 3_600_000;
 const dayMs = 24 * hourMs;
 
 /**
- * Returns how long before its expiry a certificate is reported. ACME clients renew when a third of the lifetime
- * remains, so having less than a quarter left means that renewal is failing. A manually renewed certificate is reported
- * at least a week ahead.
+ * Returns how long before expiry the warnings start: a quarter of the certificate's lifetime, but at most 21 days. ACME
+ * clients renew when a third remains, so reaching the last quarter means that renewal is failing. A manually renewed
+ * certificate gets at least seven days.
  */
 function warningPeriodMs({ notBeforeMs, notAfterMs, isRenewedAutomatically }: CertificateView): number {
   return Math.min(21 * dayMs, Math.max((notAfterMs - notBeforeMs) / 4, isRenewedAutomatically ? 0 : 7 * dayMs));

@@ -24,12 +24,14 @@ import { type CertificateView, certificateFindings } from "./certificate_finding
 /** The input of the cluster checks. Data that could not be read is undefined or empty. */
 export interface ClusterSnapshot {
   readonly nowMs: number;
+  /** The state of the control plane's Raft cluster. */
   readonly servers:
     | {
         readonly members: readonly {
           readonly name: string;
           readonly role: string;
           readonly connected: boolean;
+          /** The path of the member's store directory. Set only if its disk is full. */
           readonly fullDisk?: string | undefined;
         }[];
         readonly hasQuorum: boolean;
@@ -39,7 +41,7 @@ export interface ClusterSnapshot {
   /** The nodes' Leases. Each renewal time comes from its node's clock. */
   readonly leases: readonly Observed<Lease>[];
   readonly pods: readonly Observed<Pod>[];
-  /** The pods that make their app unhealthy (default: all failing pods). */
+  /** The candidates for "pod is failing" findings. If omitted, all of `pods` are checked. */
   readonly failingPods?: readonly Observed<Pod>[] | undefined;
   readonly claims: readonly Observed<PersistentVolumeClaim>[];
   readonly volumes?: readonly Observed<PersistentVolume>[];
@@ -50,6 +52,7 @@ export interface ClusterSnapshot {
   readonly backupObjects?: BackupObjects | undefined;
   /** The storage reports from the nodes that have volumes. Nodes that did not respond are omitted. */
   readonly nodeStorage?: readonly NodeStorage[];
+  /** Data of deleted volumes that stays in Wherry's trash indefinitely. */
   readonly keptData?: readonly KeptData[];
   readonly certificates: readonly CertificateView[];
 }
@@ -205,8 +208,8 @@ function nodeFindings({ metadata: { name }, status, spec }: Observed<Node>): Fin
 }
 
 /**
- * How far a node's Lease time may be ahead of or behind the local clock. A Lease is renewed only periodically, so its
- * time normally lags, and `maxBehindMs` is much larger.
+ * How far a Lease's renewal time may differ from the local clock before it counts as clock skew. `maxBehindMs` is much
+ * larger, because even with correct clocks the last renewal is in the past.
  */
 const [maxAheadMs, maxBehindMs] = [5000, 60_000];
 

@@ -9,6 +9,7 @@ export const dockerGogc = 25;
 
 /** Suggests lowering GOGC. The check runs before installation, when restarting Docker is least disruptive. */
 export function dockerHeapFindings({ docker, dockerSetsGogc, units }: HostDiagnostics): Finding[] {
+  // The fix is a systemd drop-in, so it needs Docker to run as a systemd unit. `units` is undefined without systemd.
   if ("problem" in docker || dockerSetsGogc !== false || units === undefined || units.docker === "absent") return [];
   const write = `mkdir -p $d && printf '[Service]\\nEnvironment=GOGC=${dockerGogc}\\n' > $d/wherry-memory.conf`;
   const configure = `for d in /etc/systemd/system/docker.service.d /etc/systemd/system/containerd.service.d; do ${write}; done && systemctl daemon-reload`;

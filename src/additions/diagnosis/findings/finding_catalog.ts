@@ -1,10 +1,16 @@
 /**
- * The catalog of findings, which are the problems that `wherry doctor` and alerts can report.
- * docs/reference/findings.md is generated from this table, so run `bun scripts/finding_docs.ts` after a change. The
- * texts are Markdown, with links relative to that page.
+ * The catalog of findings, which are the problems that `wherry doctor` and alerts can report. The keys are public IDs
+ * that scripts match, so they must not be renamed.
+ *
+ * docs/reference/findings.md is generated from these tables, so run `bun scripts/finding_docs.ts` after a change. The
+ * texts are Markdown, with links relative to that page. They use these terms:
+ * - Source: a Git repository that the cluster deploys from.
+ * - Holder: the node with the writable data of a replicated volume.
+ * - Pool: the btrfs file system in which a node stores replicated volumes.
  */
 
 export interface FindingEntry {
+  /** Free text, because the severity may depend on the circumstances. */
   readonly severity: string;
   readonly condition: string;
   readonly remedy: string;

@@ -17,8 +17,8 @@ export function daysUntilFull({ availableBytes, growthBytesPerDay }: DiskForecas
 }
 
 /**
- * How long a disk must be measured before its forecast is trusted. Until then, its growth is reported only if the disk
- * will be full within a day.
+ * How long a node must have sampled its disk usage (`watchedMinutes`) for a reliable forecast. With fewer samples,
+ * growth is reported only if the disk will be full within a day.
  */
 const trustedMinutes = 120;
 const [urgentDays, soonDays] = [3, 14];

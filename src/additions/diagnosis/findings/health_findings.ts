@@ -16,19 +16,23 @@ export function healthFindings(
 }
 
 /**
- * Reports apps that have enough ready pods, but are unreachable or cannot start their new version. This is for
- * alerting, which has its own check for too few ready pods.
+ * Reports apps that have enough ready pods, but are unreachable or cannot start their new version. Alerting uses this
+ * function, and checks for too few ready pods separately.
  */
 export function readyAppFindings(apps: readonly ClusterApp[]): Finding[] {
   return apps.flatMap((app) => {
     const { ready, wanted, unreachable, rollout } = app.status;
     if (wanted === 0 || ready < wanted) return [];
     if (unreachable.length > 0) return appFindings(app).map((finding) => ({ ...finding, id: "AppUnreachable" }));
+    // A "held" rollout waits on purpose, for example because it is paused.
     return rollout === undefined || rollout.state === "held" ? [] : appFindings(app);
   });
 }
 
-/** Whether the finding is about individual pods. Such a finding duplicates the finding about the pods' app. */
+/**
+ * Whether the finding reports failing pods: "PodFails" names one pod, and "PodsFail" counts the rest. Both are
+ * redundant if the app itself is reported.
+ */
 export const isPodFinding = ({ id }: Finding) => id === "PodFails" || id === "PodsFail";
 
 const outcomes = {

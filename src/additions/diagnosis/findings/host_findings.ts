@@ -153,6 +153,10 @@ function clockFindings({ clockSynchronised }: HostDiagnostics): Finding[] {
 
 const installDocker = "apt-get install -y docker.io";
 
+/**
+ * Checks that Docker responds, is recent enough and has live-restore. `units` is the state of the systemd units, or
+ * undefined without systemd.
+ */
 function dockerFindings({ docker, dockerSettings, units }: HostDiagnostics): Finding[] {
   if ("problem" in docker)
     return [
@@ -223,8 +227,8 @@ function hugePageFindings({ memory, units }: HostDiagnostics): Finding[] {
 /** The memory (PSS) of one idle shim, measured with `bun run bench idle`. */
 const shimBytes = 2.6e6;
 /**
- * The minimum number of containers for suggesting an upgrade to Docker 24, where pods can share shim processes. With
- * fewer containers, the saving is too small.
+ * Upgrading to Docker 24, where pods can share shim processes, is suggested only if at least this many containers run.
+ * With fewer containers, it saves too little memory.
  */
 const minContainers = 20;
 
@@ -232,7 +236,8 @@ function shimFindings({ docker }: HostDiagnostics): Finding[] {
   if ("problem" in docker || Number.parseInt(docker.version, 10) >= 24) return [];
   const { runningContainers: count = 0 } = docker;
   if (count < minContainers) return [];
-  // After an upgrade, eight shared shims would remain. Together they use about as much memory as 14 unshared shims.
+  // Estimate the saving, rounded to 10 MB. Subtract 14, because the eight shared shims that remain after an upgrade use
+  // as much memory as 14 unshared shims.
   const savedMb = Math.round(((count - 14) * shimBytes) / 1e7) * 10;
   return [
     {

@@ -9,6 +9,8 @@ const drift = (override?: { message: string; command: string }) => ({
   drift: [{ object: web, isMissing: false, fields: [], override }],
 });
 
+// A Git source is a repository that the cluster deploys from. Findings appear in `wherry doctor`, and causes appear in
+// `wherry why APP`.
 test.each([
   ["nothing", {}, [], []],
   ["an error", error("Invalid"), ["medium SourceFails"], ["web", "db"]],

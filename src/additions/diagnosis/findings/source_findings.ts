@@ -77,6 +77,7 @@ function problemsOf(source: SourceView, isWanted: (object: SourceObject) => bool
   if (state === "Paused") return [];
   const showCommand = `wherry source show ${name}`;
   const problems = status.error === undefined ? [] : [errorProblem(name, status.error, showCommand)];
+  // An override is a deliberate change in the cluster, such as stopping an app, that takes precedence over Git.
   const overrides = status.drift.flatMap(({ object, override }) =>
     override && isWanted(object) ? [{ ...override, what: `${object.namespace}/${object.name}` }] : [],
   );

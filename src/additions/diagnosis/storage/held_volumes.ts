@@ -35,8 +35,8 @@ function heldVolumes({ pods, volumes = [] }: Pick<StorageState, "pods" | "volume
 }
 
 /**
- * Finds held host paths from the events of the pods that wait for them, because only an administrator can read these
- * holds directly.
+ * Finds the host paths that are held. Only an administrator can read these holds directly, so they are parsed from the
+ * FailedMount events of waiting pods.
  */
 function heldPaths({ pods, events = [] }: StorageState) {
   const found = pods.flatMap(({ metadata, spec, status }) => {
@@ -63,8 +63,8 @@ export function heldVolumeCauses(state: StorageState): Cause[] {
 }
 
 /**
- * Diagnoses a standalone pod that was deleted to free a held volume. The hold stores the pod's manifest until the
- * volume is released.
+ * Diagnoses a pod that is missing because of a hold. To free a volume, Wherry deletes the standalone pods that use it,
+ * and saves their manifests in the hold to re-create them later.
  */
 export function diagnoseSavedPod(
   name: string,
@@ -93,8 +93,8 @@ function causeOf({ hold, summary }: { readonly hold: VolumeHold; readonly summar
 }
 
 /**
- * Reports holds that have lasted too long. A hold is reported even if no pod is waiting, because it may store the
- * manifest of a deleted standalone pod.
+ * Reports holds that have lasted too long. A hold is reported even if no pod is waiting, because standalone pods stay
+ * deleted until the hold is released.
  */
 export function heldVolumeFindings(state: StorageState): Finding[] {
   const paths = heldPaths(state)

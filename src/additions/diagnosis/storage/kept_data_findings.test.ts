@@ -1,6 +1,7 @@
 import { expect, test } from "bun:test";
 import { keptDataFindings } from "./kept_data_findings.ts";
 
+/** Returns the severities reported for a deleted volume of `bytes` that is kept in the trash, on a 100 GB disk. */
 const severitiesOf = (bytes: number, availableBytes: number) =>
   keptDataFindings([
     { id: "1", subject: "shop/data", node: "n1", reason: "", bytes, disk: { sizeBytes: 100e9, availableBytes } },

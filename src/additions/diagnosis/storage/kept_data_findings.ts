@@ -8,6 +8,7 @@ import type { Finding } from "../finding.ts";
 /** The data that one trash entry occupies on one node. */
 export interface KeptData {
   readonly id: string;
+  /** The name of the deleted item, such as the PVC "shop/data". */
   readonly subject: string;
   readonly node: string;
   /** Why the data does not expire. The text completes the sentence "It is kept because ...". */

@@ -6,10 +6,10 @@ import { command } from "../command_text.ts";
 
 export const hostnameLabel = "kubernetes.io/hostname";
 
-/** A PersistentVolume whose data is on the disk of a named node. */
+/** A PersistentVolume whose data is on the disk of a specific node. */
 export interface LocalVolume {
   readonly name: string;
-  /** The nodes that its node affinity names; almost always one. */
+  /** The nodes listed in the volume's node affinity. There is almost always exactly one. */
   readonly nodeNames: readonly string[];
   readonly path: string;
   readonly size: string | undefined;
@@ -29,7 +29,8 @@ export function localVolumes(volumes: readonly Observed<PersistentVolume>[]): Lo
           .filter(({ key, operator }) => operator === "In" && (key === hostnameLabel || key === "metadata.name"))
           .flatMap(({ values = [] }) => values),
     );
-    // A term that names no node can match any node.
+    // Skip volumes that are not tied to specific nodes. Affinity terms are ORed, so one term without node names could
+    // match any node.
     if (path === undefined || nodeNamesByTerm.length === 0 || nodeNamesByTerm.some((names) => names.length === 0))
       return [];
     const { namespace, name } = spec.claimRef ?? {};

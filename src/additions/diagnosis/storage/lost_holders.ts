@@ -9,10 +9,15 @@ import { command } from "../command_text.ts";
 import { podsUsing, restoreCommand } from "./local_volumes.ts";
 import type { StorageState, VolumeProblem } from "./storage_state.ts";
 
+/**
+ * Whether a volume with a lost holder fails over by itself. "Fencing" means that failover has begun. "Protected" means
+ * that the standby has a recent copy. `armed` means that automatic failover is enabled.
+ */
 const isFailingOver = ({ state, armed }: ReplicaRecord) => state === "Fencing" || (state === "Protected" && armed);
 
 export function lostHolders({ nodes, pods, volumes = [], nodeStorage = [], nowMs }: StorageState): VolumeProblem[] {
-  // An empty list means that the user is not allowed to list nodes, so a missing node proves nothing.
+  // The node list is empty if the user may not list nodes. Report nothing then, because every node would appear to be
+  // removed.
   if (nodes.length === 0) return [];
   const nodeNamed = (name: string | undefined) => nodes.find(({ metadata }) => metadata.name === name);
   return volumes.flatMap((volume): VolumeProblem[] => {
@@ -43,6 +48,7 @@ export function lostHolders({ nodes, pods, volumes = [], nodeStorage = [], nowMs
       },
     ];
     const reachableNodes = nodes.filter((node) => !isUnreachable(node)).map(({ metadata }) => metadata.name);
+    // Volumes that a workload uses together form a group, and fail over together.
     const group = volumes
       .filter(({ metadata }) => record.group?.includes(metadata.name))
       .flatMap((member) => replicaRecordOf(member) ?? [])
@@ -58,10 +64,10 @@ export function lostHolders({ nodes, pods, volumes = [], nodeStorage = [], nowMs
       );
     }
     const reportOf = (node: string) => nodeStorage.find((report) => report.node === node)?.copies;
-    // Check every node's report, because the volume's replication record names only the current standby. A former
-    // standby may have the newest or the only complete copy.
-    // "ageMs" is the age of a copy from the same instant as the workload's other volumes. "ownAgeMs" is the age of this
-    // volume's newest copy.
+    // Look for copies on all nodes, not only on the current standby, because a former standby may have a better copy.
+    // Each node reports two ages:
+    // - "ageMs": the age of its newest consistent copy, taken of the whole group at one instant.
+    // - "ownAgeMs": the age of its newest copy of this volume alone.
     const ageOn = (node: string, age: "ageMs" | "ownAgeMs") => {
       const report = reportOf(node);
       if (report !== undefined) return report.find((copy) => copy.volume === volume.metadata.name)?.[age];

@@ -19,13 +19,21 @@ export interface NodeStorage {
   readonly resticProblem?: string | undefined;
   readonly poolSpace?: { readonly totalBytes: number; readonly freeBytes: number } | undefined;
   readonly poolProblem?: { readonly isFull: boolean; readonly message: string } | undefined;
+  /**
+   * The unreadable files that a btrfs scrub found. `part` is "copy" if the file is in a standby copy instead of the
+   * live volume.
+   */
   readonly poolDamage?:
     | { readonly volumes: readonly { readonly volume: string; readonly part: string; readonly file: string }[] }
     | undefined;
+  /** The volumes that have almost reached their size limit. */
   readonly nearlyFull?:
     | readonly { readonly name: string; readonly sizeBytes: number; readonly usedBytes: number }[]
     | undefined;
-  /** The snapshots in which the node keeps data that a promotion, rollback or restore has replaced. */
+  /**
+   * Snapshots of old volume data. The node takes such a snapshot when a failover, rollback or restore replaces a
+   * volume's data.
+   */
   readonly kept: readonly { readonly volume: string; readonly snapshot: string }[];
 }
 

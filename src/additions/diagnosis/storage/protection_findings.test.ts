@@ -29,6 +29,10 @@ function backedUpVolume(result: string, minutesAgo: number) {
   const lastAttempt = { time: timeAgo(minutesAgo), result, problem: "the disk is full" };
   return volume({ "wherry.io/backup-status": JSON.stringify({ version: 1, lastGood, lastAttempt }) }, localSpecOnN1);
 }
+/**
+ * Builds a volume that is replicated from its primary node (`holder`) to a standby. `armed` means that automatic
+ * failover is active.
+ */
 function replicatedVolume(fields: object, volumeAttributes = {}) {
   const record = {
     version: 1,
@@ -43,6 +47,10 @@ function replicatedVolume(fields: object, volumeAttributes = {}) {
   const csi = { driver: "replicated.wherry.io", volumeAttributes };
   return volume({ "wherry.io/replica": JSON.stringify({ ...record, ...fields }) }, { csi });
 }
+/**
+ * Builds the status of a backup schedule. The times are when the schedule was saved (`set`), when the next backup is
+ * `due`, when the `last` backup succeeded, and when the data was verified (`checked`).
+ */
 const schedule = (fields: object = {}, problem?: string) => ({
   problem,
   state: {

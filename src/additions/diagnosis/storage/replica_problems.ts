@@ -1,6 +1,7 @@
 /**
  * Finds replicated volumes that pods cannot use, or that would not survive the loss of their node. The holder is the
- * node with a volume's writable data, and the standby is the node that receives copies of it.
+ * node with a volume's writable data, and the standby is the node that receives copies. A volume is "armed" if it is
+ * ready for automatic failover. This state is stored in a `ReplicaRecord`, an annotation on the PersistentVolume.
  */
 import type { Node } from "../../../kinds/core/node.ts";
 import type { Pod } from "../../../kinds/core/pod.ts";
@@ -158,8 +159,8 @@ function riskFindings(row: VolumeProtection, record: ReplicaRecord, input: Repli
         : `${command(["get", "nodes"])}   # another server must be ready, and have btrfs-progs installed`,
     );
   const ageMs = copyAgeMs(record, input.nowMs);
-  // If the StorageClass allows a long lag (maxLoss), the state stays Protected long after copying has stopped, so check
-  // the copy's age too.
+  // "Protected" means only that the standby's lag is within the StorageClass's `maxLoss`. A large `maxLoss` could hide
+  // that copying has stopped, so check the copy's age too.
   const isStalled = state === "Protected" && (ageMs ?? 0) >= settleMs;
   if (state === "Behind" || isStalled || (state === "Copying" && stateAgeMs(record, input) >= firstCopyGraceMs)) {
     const noFailoverNote = isStalled ? "" : ", and there is no automatic failover";
@@ -184,6 +185,7 @@ function riskFindings(row: VolumeProtection, record: ReplicaRecord, input: Repli
   );
 }
 
+/** Reports "stranded" data: old files that a former holder could not move into a snapshot. */
 function strandedFindings({ about, volume, claim, namespace }: VolumeProtection, input: ReplicaInput): Finding[] {
   return (input.nodeStorage ?? []).flatMap(({ node, copies }): Finding[] => {
     const stranded = copies?.find((copy) => copy.volume === volume.metadata.name)?.stranded;

@@ -16,18 +16,18 @@ export interface StorageState {
   readonly nodeStorage?: readonly NodeCopies[];
 }
 
-/**
- * The copies that a node has of replicated volumes whose writable data is on another node. `readOtherCopies` in
- * volumes/listing/ describes the fields.
- */
+/** One node's standby copies of replicated volumes. */
 export interface NodeCopies {
   readonly node: string;
   /** Absent if the node was not queried or did not respond. */
   readonly copies?:
     | readonly {
         readonly volume: string;
+        /** The age of the newest copy that was taken at the same instant as the workload's other volumes. */
         readonly ageMs?: number | undefined;
+        /** The age of the newest copy of this volume alone. */
         readonly ownAgeMs?: number | undefined;
+        /** Old data that the node could not move aside after it stopped being the volume's primary. */
         readonly stranded?: { readonly path: string; readonly reason: string } | undefined;
       }[]
     | undefined;
@@ -35,11 +35,14 @@ export interface NodeCopies {
 
 export interface VolumeProblem {
   readonly cause: Cause & Pick<Finding, "id">;
-  /** The object that the problem concerns. */
+  /** The affected PVC as "namespace/name", or the PersistentVolume's name if there is no PVC. */
   readonly about: string;
   /** The pods that need the volume. */
   readonly pods: readonly Observed<Pod>[];
-  /** A text that is appended to "POD cannot run" to describe the risk, such as " until n2 is back". */
+  /**
+   * The end of the sentence that describes the risk. For example, " until n2 is back" gives "db-0 cannot run until n2
+   * is back".
+   */
   readonly risk: string;
   /** Where and when to run the remedy's command. */
   readonly hint: string;

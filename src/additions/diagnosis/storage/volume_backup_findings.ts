@@ -15,7 +15,10 @@ import {
   scheduleOf,
 } from "./volume_protection.ts";
 
-/** The command that saves the schedule again, which immediately starts a backup and a verification of its data. */
+/**
+ * The command to suggest for retrying. Saving the backup schedule again immediately starts a backup and verifies its
+ * data.
+ */
 const rescheduleCommand = command(["backup", "schedule", "--volumes"]);
 /**
  * The time after which a verification of the backup data is overdue. A schedule verifies the data after a backup, at
@@ -94,8 +97,8 @@ function volumesOffFindings({ volumes }: ScheduleState, items: readonly ItemProt
 }
 
 /**
- * The IDs of findings about data that the schedule does not try to back up. Their suggested commands also show how to
- * mark the data as needing no backup.
+ * The IDs of findings about data that scheduled backups skip. Each of these findings also tells the user how to silence
+ * it if the data needs no backup.
  */
 const leftOutIds = [
   "BindMountsNotBackedUp",
@@ -162,8 +165,8 @@ function leftOutFindings(all: readonly ItemProtection[]): Finding[] {
 }
 
 /**
- * Reports a backup failure that is recorded only in the schedule's state. Either the failure concerns no particular
- * item, or the leader runs an earlier release that records per-item results only for volumes.
+ * Reports a failure of the last scheduled backup that is not recorded on any item. This happens if the failure is not
+ * specific to an item. It also happens if the leader runs an older release, which records results only for volumes.
  */
 function incompleteBackupFindings({ volumeProblem }: ScheduleState): Finding[] {
   if (volumeProblem === undefined) return [];
@@ -180,6 +183,8 @@ function incompleteBackupFindings({ volumeProblem }: ScheduleState): Finding[] {
 }
 
 function verificationFindings(schedule: ScheduleState, items: readonly ItemProtection[]): Finding[] {
+  // `to` is the destination. The times are when the schedule was saved (`set`), when the `last` backup succeeded, and
+  // when the data was last verified (`checked`).
   const { to, file = "FILE", set, last, checked, checkProblem } = schedule;
   if (checkProblem !== undefined)
     return [

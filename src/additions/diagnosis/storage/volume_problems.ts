@@ -19,7 +19,10 @@ import {
 import { lostHolders } from "./lost_holders.ts";
 import type { StorageState, VolumeProblem } from "./storage_state.ts";
 
-/** Explains why the pods cannot get their local volumes. */
+/**
+ * Explains why the pods cannot use their volumes. This includes replicated volumes whose holder (the node with the
+ * writable data) is lost.
+ */
 export function volumeCauses(state: StorageState): Cause[] {
   return [
     ...[...strandedVolumes(state), ...lostHolders(state)].filter(({ pods }) => pods.length > 0),
@@ -43,7 +46,8 @@ export function volumeFindings(state: StorageState): Finding[] {
 }
 
 function strandedVolumes({ nodes, pods, volumes = [] }: StorageState): VolumeProblem[] {
-  // An empty list means that the user is not allowed to list nodes, so a missing node proves nothing.
+  // The node list is empty if the user may not list nodes. Report nothing then, because every node would appear to be
+  // removed.
   if (nodes.length === 0) return [];
   return localVolumes(volumes).flatMap((volume) => {
     const volumeNodes = nodes.filter(({ metadata: { name, labels } }) =>
@@ -64,8 +68,8 @@ function strandedVolumes({ nodes, pods, volumes = [] }: StorageState): VolumePro
 }
 
 /**
- * If an unfinished move or restore has locked ("held") the volume, replaces the remedy with finishing that operation,
- * because `wherry volume adopt` rejects a held volume.
+ * Replaces the problem's remedy if the volume has a hold, which is a lock taken by a move or restore. The usual remedy,
+ * `wherry volume adopt`, rejects such a volume, so the user is told to finish the operation instead.
  */
 function withHoldRemedy(problem: VolumeProblem, hold: VolumeHold | undefined): VolumeProblem {
   if (hold === undefined) return problem;
@@ -138,7 +142,7 @@ function removedNodeProblem(
   };
 }
 
-/** Matches the node's FailedMount message for a missing directory, which has the same wording as the kubelet's. */
+/** Matches the kubelet's FailedMount message for a missing directory. */
 const missingPathPattern = /for volume "([^"]+)" : path "(.+)" does not exist$/;
 /** The reasons that a container may report while it waits for a mount. */
 const mountWaitReasons = new Set(["ContainerCreating", "PodInitializing", "CrashLoopBackOff"]);
@@ -191,8 +195,8 @@ function missingDirectories({ pods, volumes = [], events = [] }: StorageState): 
 }
 
 /**
- * True if the pod's containers show that its volumes were mounted after `atMs`, so a mount failure from that time is
- * outdated.
+ * Whether the container statuses show that the pod's volumes have been mounted since `atMs`. Used to ignore outdated
+ * FailedMount events.
  */
 function hasMountedSince(pod: Observed<Pod>, atMs: number): boolean {
   return statusesOf(pod).some(({ state, lastState }) => {

@@ -12,20 +12,21 @@ import { type InventoryInput, takeInventory } from "../../inventory/inventory.ts
 import type { Item } from "../../inventory/item.ts";
 import type { VolumeBackupStatus } from "../../wherry_api/storage/volume_backup.ts";
 
-/**
- * The volume-related fields of the backup schedule's ConfigMap. `to` is the destination. `set`, `due`, `last` and
- * `checked` are the times when the schedule was saved, the next backup is due, the last backup succeeded and the data
- * was verified.
- */
+/** The volume-related fields of the backup schedule's ConfigMap. */
 export interface ScheduleState {
+  /** When the schedule was saved. */
   readonly set?: string | undefined;
+  /** The backup destination. */
   readonly to: string;
+  /** When the next backup is due. */
   readonly due: string;
+  /** When the last backup succeeded. */
   readonly last?: string | undefined;
   readonly file?: string | undefined;
   readonly volumes?: "on" | "off" | undefined;
   readonly bindMounts?: "on" | "off" | undefined;
   readonly volumeProblem?: string | undefined;
+  /** When the backup data was last verified. */
   readonly checked?: string | undefined;
   readonly checkProblem?: string | undefined;
 }
@@ -48,7 +49,8 @@ export interface ProtectionInput extends Pick<InventoryInput, "volumes" | "claim
  * The backup status of an item.
  * - "none": no backup was attempted.
  * - "unsupported": an NFS, CSI or block volume, or a path that its node refuses to back up.
- * - "not-requested": a host path that no annotation includes, or a bind mount that a legacy schedule omits.
+ * - "not-requested": a host path without the opt-in annotation, or a bind mount if the schedule predates bind mount
+ *   backups.
  */
 export type BackupResult =
   | "good"
@@ -81,6 +83,7 @@ export interface VolumeProtection extends BackupProtection {
   readonly claim: string;
   /** The claim, as "NAMESPACE/CLAIM". */
   readonly about: string;
+  /** The replication state of a replicated volume. */
   readonly record: ReplicaRecord | undefined;
 }
 
@@ -105,8 +108,8 @@ export function volumeProtection({ volumes, claims, backups }: ProtectionInput):
 }
 
 /**
- * Returns the status of every item of stored data, sorted by ID. Locally built images are appended at the end, because
- * they are known only from earlier backup results.
+ * Returns the status of every item of stored data, sorted by ID and followed by the locally built images. Images have
+ * no Kubernetes objects, so they are taken from the results of earlier backups.
  */
 export function itemProtection({ volumes, claims, pods, backups, backupObjects }: ProtectionInput): ItemProtection[] {
   const { itemStatuses = {}, ...objects } = backupObjects ?? {};
@@ -164,15 +167,14 @@ function resultOf(item: Item, attempt: VolumeBackupStatus["lastAttempt"] | undef
 }
 
 /**
- * Returns when the item was created or its backup was last attempted, whichever is later, or undefined if that is
- * unknown. The item is overdue only if a scheduled backup was expected after that time.
+ * Returns the time of the item's last backup attempt or of its creation, whichever is later. The item is overdue if a
+ * scheduled backup was expected after that time. Returns undefined if the item must not count as overdue.
  */
 function lastSeenMs(item: Item, attempt: VolumeBackupStatus["lastAttempt"] | undefined, backups: Backups) {
   const attemptMs = timeMs(attempt?.time);
   if (item.volume !== undefined) return Math.max(attemptMs ?? 0, timeMs(item.volume.metadata.creationTimestamp) ?? 0);
-  // Items other than volumes have no creation time. Their last result may also be old just because the leader runs an
-  // earlier release, which backs them up without recording results. Treat them as overdue only if the schedule also
-  // reports a problem.
+  // Other items have no creation time, and count as overdue only if the schedule also reports a problem. An old result
+  // alone is not enough, because a leader on an older release backs these items up without recording the result.
   const hasProblem = typeof backups === "object" && (backups.problem ?? backups.state?.volumeProblem) !== undefined;
   return hasProblem && attempt?.result === "good" ? attemptMs : undefined;
 }

@@ -1,8 +1,12 @@
-/** The end of a build's log, which clients read from an offset. This module does no I/O. */
+/**
+ * Keeps the tail of a build's log. Clients follow the log by passing the offset that they have reached. This module
+ * does no I/O.
+ */
 import { z } from "zod";
 import type { BuildLogPage } from "../source.ts";
 
 export const BuildLog = z.object({
+  // The build's ID.
   build: z.string(),
   /** The number of characters that were dropped before `text`. */
   start: z.number(),
@@ -17,7 +21,10 @@ export interface LogPosition {
 }
 
 const maxRunningLength = 500_000;
-/** A finished log is stored in the source's Secret, which is rewritten with each change of the status. */
+/**
+ * A finished log has a lower limit, because it is stored in the Git source's Secret, which is rewritten on every status
+ * change.
+ */
 const maxFinishedLength = 60_000;
 
 function lastLines(log: BuildLog, maxLength: number): BuildLog {
@@ -29,7 +36,7 @@ function lastLines(log: BuildLog, maxLength: number): BuildLog {
 
 export function appendToLog(log: BuildLog, lines: string): BuildLog {
   const longer = { ...log, text: log.text + lines };
-  // Drop half at once, so that the text is not copied for each line.
+  // Cut the log to half the limit, so that it does not have to be cut again for every new line.
   return longer.text.length > maxRunningLength ? lastLines(longer, maxRunningLength / 2) : longer;
 }
 

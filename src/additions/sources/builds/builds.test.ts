@@ -11,7 +11,10 @@ import { afterApply, findImage, withImage } from "./stored_builds.ts";
 
 const commit = { id: "", subject: "", author: "", time: "" };
 
-/** Packs a directory of a commit, and describes each entry of the archive. */
+/**
+ * Packs a directory of a commit, and describes each entry of the archive. In `texts`, a content that starts with "->"
+ * is a symlink, and one that starts with "#!" is executable.
+ */
 async function archiveOf(texts: Record<string, string>, directory: string, ignoreFile = "") {
   const fetched = commitInMemory(commit, texts);
   const files = new ContextFiles(fetched, await CommitTree.read(fetched), { now: () => 0 } as Clock);

@@ -16,10 +16,17 @@ export interface ImageRequest {
   readonly open: OpenCommit;
   /** The commit's objects, with placeholder images. */
   readonly bundle: Bundle;
+  /** Part of the cache key. `source sync --rebuild` changes it to force new builds. */
   readonly rebuildId: string;
-  /** Each new image is added to `builds` at once, so that it is not built again if a later build fails. */
+  /**
+   * The image cache. Each image is added as soon as it is built, so that it is kept even if another service's build
+   * fails.
+   */
   readonly cache: { builds: StoredBuilds };
-  /** Whether a remembered image must be built again, although build retention has not removed it. */
+  /**
+   * Whether a cached image seems to have disappeared from the nodes, for example because pods fail to pull it. If so,
+   * it is rebuilt.
+   */
   mayBeLost(image: string): boolean;
   /** Called before each build. If it throws, the build does not start. */
   beforeBuild(service: string): Promise<void>;

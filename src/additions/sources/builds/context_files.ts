@@ -7,10 +7,12 @@ import { type CommitTree, outsideRepository } from "../git/commit_tree.ts";
 import type { FetchedCommit, TreeEntry } from "../git/git.ts";
 import { maxDownloadBytes } from "../git/git_output.ts";
 
-/** Smaller files are read in batches, because each read starts a git process. */
+/** Files up to this size are read in batches, because each read starts a git process. */
 const batchBytes = 2 * 1024 * 1024;
 const batchFiles = 500;
-/** How many entries are listed before other work on the event loop, such as Raft, gets a turn. */
+/**
+ * The number of entries to list before yielding to the event loop, so that other work, such as Raft, is not blocked.
+ */
 const entriesPerTurn = 200;
 const lfsPointerPattern = /^version https:\/\/git-lfs\.github\.com\/spec\/v1\r?\n.*^oid sha256:/ms;
 const maxLfsPointerBytes = 1024;
@@ -48,7 +50,10 @@ export class ContextFiles implements BuildFiles {
     return this.#readSmallFile(path, [entry], 0);
   }
 
-  /** As in a new clone, the files have the current time, so that a web server's Last-Modified never goes back. */
+  /**
+   * Yields the entries under `directory`. Every file's mtime is the current time, as in a fresh clone. A web server in
+   * the new image therefore never sends an older Last-Modified header than the previous image did.
+   */
   async *walk(directory: string, shouldEnter: (directory: string) => boolean): AsyncGenerator<CommitEntry> {
     const root = this.#resolve(directory);
     if (root === undefined) throw buildFailed("InvalidContext", `the commit has no directory ${directory}`);
@@ -97,7 +102,7 @@ export class ContextFiles implements BuildFiles {
     else throw unsupported(path, `is larger than the limit of ${maxDownloadBytes / 2 ** 20} MiB for one file`);
   }
 
-  /** Reads `files[index]`. The files after it are read ahead. */
+  /** Reads `files[index]`, and prefetches the following files in the same batch. */
   async #readSmallFile(path: string, files: readonly TreeEntry[], index: number): Promise<Uint8Array> {
     const id = files[index]?.id ?? "";
     if (!this.#batch.has(id))

@@ -4,7 +4,7 @@ import { BuildFailed, type FailureReason } from "../../builds/protocol.ts";
 import { DeployError } from "../../deploy/context.ts";
 import { SourceError } from "../source_error.ts";
 
-/** Attempts are limited, because the build itself may be the cause of its node's failure. */
+/** Retries are limited even for node failures, because the build itself may be crashing the node. */
 const maxAttempts = 10;
 const firstDelayMs = 5000;
 const maxDelayMs = 600_000;
@@ -16,7 +16,7 @@ const transientReasons: readonly string[] = [
   "Superseded",
 ] satisfies FailureReason[];
 
-/** Whether the same commit may build at the next attempt. */
+/** Whether the error is temporary, so that building the same commit again may succeed. */
 export function isTransient(error: unknown): boolean {
   if (error instanceof BuildFailed) return transientReasons.includes(error.failure.reason);
   if (error instanceof SourceError) return error.reason === "Unreachable";

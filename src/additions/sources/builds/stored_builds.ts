@@ -10,11 +10,17 @@ import { BuildLog } from "./build_log.ts";
 export type Images = Readonly<Record<string, BuiltImage>>;
 
 export const StoredBuilds = z.object({
-  /** Newest first. `signature` covers the image and its inputs, so an edited entry matches no inputs. */
+  /**
+   * The cached images, newest first. `signature` is an HMAC of the image and its build inputs, and serves as the lookup
+   * key. A tampered entry is therefore never found.
+   */
   images: z.array(z.object({ signature: z.string(), built: BuiltImage, isApplied: z.boolean() })),
   /** The log of the last finished build. */
   log: BuildLog.optional(),
-  /** The ID of the newest build at the time of the last apply. Later releases do not store that build's log again. */
+  /**
+   * The ID of the last build whose log was saved with a release. It prevents later releases from saving the same log
+   * again.
+   */
   releasedBuild: z.string().optional(),
 });
 export type StoredBuilds = z.infer<typeof StoredBuilds>;
@@ -29,8 +35,9 @@ export const findImage = ({ images }: StoredBuilds, key: Uint8Array, inputsDiges
   images.find(({ signature, built }) => signature === signatureOf(key, inputsDigest, built));
 
 /**
- * Whether the status suggests that the nodes no longer have an image, for example after `docker image prune`. A pull
- * failure that names no image counts only for a sync of the same commit, because any service can have caused it.
+ * Whether the source's status suggests that the nodes have lost the image, for example after `docker image prune`. This
+ * is true if an error message names the image. Any other ImagePull error may concern a different image, so it counts
+ * only when the same commit is synced again.
  */
 export function mayBeLost({ applied, rollouts = [] }: SourceStatus, commitId: string, image: string): boolean {
   const failures = [applied?.error, ...rollouts].map((one) => one?.message).join("\n");
@@ -52,7 +59,7 @@ export function withImage(
 export function afterApply(stored: StoredBuilds, applied: Images): StoredBuilds {
   if (stored.images.length === 0) return stored;
   const names = new Set(Object.values(applied).map(({ image }) => image));
-  // Many inputs can produce one image. Only its newest entry is marked, so that the list stays bounded.
+  // Several entries can have the same image. Mark only the newest, because entries with `isApplied` are never evicted.
   const images = stored.images.map((entry) => ({ ...entry, isApplied: names.delete(entry.built.image) }));
   return { ...stored, images, releasedBuild: stored.log?.build };
 }

@@ -1,4 +1,7 @@
-/** The types of commit statuses, with which a source reports the outcome of each commit to its Git provider. */
+/**
+ * The types for commit statuses. A Git source (a repository that Wherry deploys from) uses them to report each commit's
+ * deploy result to its provider, such as GitHub.
+ */
 import { z } from "zod";
 import { Provider } from "../webhooks/webhook.ts";
 
@@ -8,7 +11,7 @@ export const CommitStatusRequest = z.strictObject({
     .string()
     .trim()
     .regex(/^[!-~]{1,4096}$/, "must be one line of ASCII characters without spaces"),
-  /** The default is known only for github.com, gitlab.com, codeberg.org and gitea.com. */
+  /** Required unless the repository is on github.com, gitlab.com, codeberg.org or gitea.com. */
   provider: Provider.optional(),
   /** The root of the provider's API (default: derived from the repository's URL). */
   apiUrl: z.string().max(1000).optional(),
@@ -30,7 +33,7 @@ export const StatusTarget = z.object({
   apiUrl: z.string(),
   /** The repository's path at the provider, such as "team/shop". */
   repository: z.string(),
-  /** The source's URL when the target was set. Nothing is reported while the source has another URL. */
+  /** The repository URL at the time this target was configured. If the source's URL changes, no statuses are sent. */
   sourceUrl: z.string(),
   context: z.string(),
   token: z.string(),
@@ -50,14 +53,14 @@ export type CommitStatus = z.infer<typeof CommitStatus>;
 /** The leader's record of what it has reported. */
 export const StatusReports = z.object({
   targetId: z.string(),
-  /** The last status of each recent commit, in the order of their changes. */
+  /** The latest status of each recent commit, with the most recently changed last. */
   statuses: z.array(CommitStatus.extend({ sentAt: z.string().optional() })),
   /** Why the last attempt failed. */
   error: z.string().optional(),
 });
 export type StatusReports = z.infer<typeof StatusReports>;
 
-/** What every reader of the source sees. */
+/** The part of the configuration and state that anyone who can read the source may see. It omits the token. */
 export const CommitStatusSummary = z.object({
   provider: z.string(),
   apiUrl: z.string(),

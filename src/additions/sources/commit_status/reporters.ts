@@ -1,6 +1,6 @@
 /**
- * Runs on the leader, with one loop for each source that reports commit statuses. The loops only observe the stored
- * sources, so a slow or failing provider cannot affect a deployment.
+ * Reports deploy results to Git providers as commit statuses. Runs on the leader, with one loop for each Git source
+ * that has this enabled. The loops are separate from deploying, so a slow or failing provider cannot affect a deploy.
  */
 import { rfc3339 } from "../../../env/clock.ts";
 import type { HttpClient } from "../../../env/http.ts";
@@ -28,7 +28,7 @@ const longestWaitMs = 15 * 60_000;
 export class StatusReporters {
   readonly #context: ReporterContext;
   readonly #signal: AbortSignal;
-  /** The running reporters, by the ID of their target. */
+  /** The running reporters, by `StatusTarget.id`. */
   readonly #reporters = new Map<string, Reporter>();
 
   constructor(context: ReporterContext, signal: AbortSignal) {
@@ -106,7 +106,8 @@ class Reporter {
   }
 
   async #report(signal: AbortSignal): Promise<void> {
-    // Store the statuses first, so that the next leader knows every commit that may be pending at the provider.
+    // Store the statuses before sending them. After a failover, the new leader can then complete every status that the
+    // provider shows as pending.
     await this.#store();
     this.#error =
       this.#source.definition.spec.url === this.#target.sourceUrl
@@ -115,7 +116,7 @@ class Reporter {
     if (!signal.aborted) await this.#store();
   }
 
-  /** Returns the last error, if any. */
+  /** Sends the statuses that have not been sent yet. Returns the last error, if any. */
   async #sendUnsent(signal: AbortSignal): Promise<string | undefined> {
     const { httpClient, clock } = this.#context;
     const { ref } = this.#source.definition.spec;
@@ -126,7 +127,8 @@ class Reporter {
       try {
         const pipelineId = await sendStatus(httpClient, this.#target, { ...status, ref }, signal);
         const sent = { ...status, sentAt: rfc3339(clock.now()) };
-        // The commit may have a newer status by now, which belongs in the same pipeline.
+        // The commit's status may have been replaced during the request. Record the GitLab pipeline ID in either case,
+        // so that the newer status goes to the same pipeline.
         this.#statuses = this.#statuses.map((one) =>
           one.commit === status.commit ? { ...(one === status ? sent : one), pipelineId } : one,
         );
@@ -137,7 +139,8 @@ class Reporter {
         else lastError = error.message;
       }
     }
-    // A force push may have removed these older commits. If another status has failed too, the token may lack access.
+    // Forget old commits that the provider could not find, because a force push has probably removed them. Keep them if
+    // there were other errors, because "not found" may then mean that the token lacks access.
     if (lastError === undefined) this.#statuses = this.#statuses.filter((one) => !notFound.includes(one));
     return lastError;
   }

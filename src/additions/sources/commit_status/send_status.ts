@@ -21,8 +21,8 @@ const permissions = {
 const GitLabResponse = z.object({ pipeline_id: z.number() });
 
 /**
- * Without these fields, GitLab uses the commit's newest pipeline on any branch. A status in an older pipeline would
- * then stay "running".
+ * Returns the request fields that select a GitLab pipeline. Without them, GitLab would update the commit's newest
+ * pipeline on any branch, and the status in the original pipeline would stay "running".
  */
 function pipelineSelector(pipelineId: number | undefined, ref: string) {
   if (pipelineId !== undefined) return { pipeline_id: pipelineId };
@@ -63,7 +63,7 @@ export async function sendStatus(
   // GitLab rejects "running" for a status that is already running.
   if (provider === "gitlab" && response.status === 400 && (await response.text()).includes("via :run from :running"))
     return pipelineId;
-  // The pipeline may have been deleted.
+  // The pipeline may have been deleted, so retry without its ID.
   if (response.status === 404 && pipelineId !== undefined)
     return sendStatus(http, target, { commit, state, description, ref }, signal);
   throw rejection(target, response.status);

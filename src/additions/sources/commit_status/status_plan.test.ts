@@ -9,7 +9,8 @@ const object = { apiVersion: "apps/v1", kind: "Deployment", name: "web" };
 const trial = { trial: { startedAt: "", workloads: [] } };
 const waiting = failed("NeedsApproval", "b");
 
-// In each sequence of source statuses, "a" is the applied commit.
+// Each case has a title, a sequence of Git source states, and the expected commit statuses. Commit "a" is deployed, and
+// "b" is a newer commit.
 test.each<[string, object[], string]>([
   ["a commit that may still be rolled back is pending", [trial], "a pending"],
   [

@@ -1,6 +1,6 @@
 /**
- * Derives commit statuses from a source's state. Does no I/O. Descriptions are fixed texts, because everyone who can
- * read the repository can read them.
+ * Derives commit statuses from a Git source's state. Does no I/O. The descriptions contain no error details, because
+ * they are visible to everyone with access to the repository.
  */
 import { matchesAppliedCommit } from "../commit_match.ts";
 import type { Failure } from "../source.ts";
@@ -32,19 +32,21 @@ function outcomeOfFailure({ reason }: Failure): Outcome {
 /** The status of the commit that was applied last. Undefined if another commit has begun to replace it. */
 function appliedStatus({ status, pausedBy }: SourceState, before: Statuses): CommitStatus | undefined {
   const { applied, error, trial, rollouts = [], isDriftUnknown } = status;
+  // `applied.revision` is cleared when the next apply starts.
   if (applied === undefined || applied.revision === "") return undefined;
   const commit = applied.commit.id;
   if (applied.error !== undefined) return { commit, ...outcomeOfFailure(applied.error) };
   const previous = before.find((one) => one.commit === commit);
-  // A status describes the deployment. A later outage, such as a failed node, does not change it. A Job, such as a slow
-  // migration, is a part of the deployment even if it ends after the period for an automatic rollback (`trial`).
+  // A success is final, so a later outage such as a failed node does not change it. There are two exceptions:
+  // - The commit is in its `trial`, the period in which it can be rolled back automatically.
+  // - One of its Jobs has failed. A Job, such as a slow migration, is part of the deploy however late it ends.
   const hasFailedJob = rollouts.some(({ object, isFinal }) => object.kind === "Job" && isFinal);
   if (previous?.state === "success" && trial === undefined && !hasFailedJob) return previous;
   if (error?.commit?.id === commit) return { commit, ...outcomeOfFailure(error) };
   if (trial?.failure !== undefined || rollouts.some(({ isFailing }) => isFailing))
     return { commit, ...outcomeOfFailure({ reason: "Degraded", message: "" }) };
   if (pausedBy !== undefined) return { commit, ...paused };
-  // After an error that concerns no commit, the workloads may not have been checked.
+  // An error that is not tied to a commit may have prevented the workload check, so keep the previous status.
   if (error !== undefined && error.commit === undefined) return previous ?? { commit, ...pending("Deploying") };
   if (!matchesAppliedCommit(status)) {
     if (previous?.state === "failure") return previous;
@@ -72,18 +74,21 @@ export function currentStatuses(source: SourceState, before: Statuses): CommitSt
   return [applied?.commit === newest?.commit ? undefined : applied, newest].filter((one) => one !== undefined);
 }
 
-/** Assigns a new status to the GitLab pipeline of its commit's previous status. */
+/** Copies the GitLab pipeline ID from the commit's previous status to its new status. */
 export const withPipeline = (status: CommitStatus, before: Statuses): CommitStatus => ({
   ...status,
   pipelineId: before.find(({ commit }) => commit === status.commit)?.pipelineId,
 });
 
-/** Returns the list with each changed status moved to its end. A status without `sentAt` still has to be sent. */
+/**
+ * Returns the updated list of commit statuses. Changed statuses move to the end, and have no `sentAt` until they are
+ * sent.
+ */
 export function planStatuses(source: SourceState, before: Statuses): Statuses {
   const current = currentStatuses(source, before);
   const isCurrent = ({ commit }: CommitStatus) => current.some((one) => one.commit === commit);
   const { error, revision, applying } = source.status;
-  // Until the repository has been read again, a pending commit may still be the newest one.
+  // Mark a pending commit as superseded only after a successful poll. Until then, it may still be the newest commit.
   const isPolled = source.pausedBy === undefined && (revision === source.revision || applying !== undefined);
   const isNewestKnown = isPolled && (error === undefined || error.commit !== undefined);
   const abandoned = before.filter((one) => isNewestKnown && one.state === "pending" && !isCurrent(one));

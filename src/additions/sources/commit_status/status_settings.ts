@@ -1,4 +1,7 @@
-/** Enables and disables a source's commit statuses. `read` returns the source, and must authorize the caller. */
+/**
+ * Enables and disables commit status reporting for a Git source. The `read` callbacks must authorize the user and
+ * return the source.
+ */
 import { rfc3339 } from "../../../env/clock.ts";
 import type { HttpClient } from "../../../env/http.ts";
 import { nameSuffix } from "../../../env/random.ts";
@@ -11,7 +14,7 @@ import { sendStatus } from "./send_status.ts";
 import { currentStatuses, withPipeline } from "./status_plan.ts";
 import { locateApi } from "./status_target.ts";
 
-/** Sends the newest commit's status to check the token, and stores nothing if that fails. */
+/** Enables reporting. First tests the token by sending the newest commit's status, and stores nothing if that fails. */
 export async function enableCommitStatus(
   { client, clock, random, httpClient }: SourceContext & { readonly httpClient: HttpClient },
   read: () => Promise<StoredSource>,
@@ -20,7 +23,8 @@ export async function enableCommitStatus(
 ): Promise<StoredSource> {
   const source = await read();
   const { spec, credentials } = source.definition;
-  // The stored API URL and CA are not reused, because another user may have chosen them to obtain this token.
+  // Reuse only the provider and the context from the old settings. Never reuse the API URL or CA, because another user
+  // could have pointed them at their own server to steal the new token.
   const old = source.statusTarget?.sourceUrl === spec.url ? source.statusTarget : undefined;
   const target: StatusTarget = {
     ...locateApi(spec.url, { ...request, provider: request.provider ?? old?.provider }),

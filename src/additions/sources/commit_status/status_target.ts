@@ -1,4 +1,4 @@
-/** Finds the provider's API, and the repository's name there, from a source's URL. Does no I/O. */
+/** Derives the Git provider's API URL and the repository's name from a clone URL. Does no I/O. */
 import { parseRepositoryUrl, type RepositoryUrl } from "../git/repository_url.ts";
 import { SourceError } from "../source_error.ts";
 import type { Provider } from "../webhooks/webhook.ts";
@@ -32,7 +32,7 @@ export function locateApi(
   if (segments.length < 2 || segments.some((segment) => /^\.+$|%/.test(segment)))
     throw invalid(`the repository's path ${url.path} is not of the form OWNER/NAME, so it has no commit statuses`);
   const isHttp = url.transport.startsWith("http");
-  // Extra segments are subgroups at GitLab. Elsewhere, they are the path under which the server is installed.
+  // In GitLab, segments before OWNER/NAME are parent groups. For other providers, they are the server's base path.
   const basePath = isHttp && provider !== "gitlab" ? segments.slice(0, -2) : [];
   const apiUrl = checkedApiUrl(
     request.apiUrl ?? knownApiUrl ?? [originOf(url), ...basePath, apiPaths[provider]].join("/"),

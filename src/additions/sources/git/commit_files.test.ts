@@ -8,7 +8,10 @@ import { parseTree } from "./git_output.ts";
 
 const acceptAll: Reader = async () => ({ ...failedRead(""), problem: undefined });
 
-/** Returns the reader's result, and the files that it was given. */
+/**
+ * Reads a commit with the files in `tree`, where "->TARGET" is a symlink. Returns the reader's result, and the files
+ * that the reader received.
+ */
 async function read(tree: Record<string, string>, path = "", reader = acceptAll) {
   const fetched = commitInMemory({ id: "", subject: "", author: "", time: "" }, tree);
   const commitFiles = new CommitFiles(fetched, await CommitTree.read(fetched), path, { bytes: 1000, files: 100 });

@@ -1,6 +1,7 @@
 /**
- * Loads the files of a commit that the Compose and manifest reader needs into memory. A small commit is loaded in full.
- * For a large one, the reader is run again with each file that it has requested.
+ * Loads a commit's files into memory for the `Reader`, which parses Compose files and manifests. A small commit is
+ * loaded in full. A large commit is loaded on demand: the reader reports the paths it needs, they are loaded, and the
+ * reader runs again.
  */
 import type { DeployInput, Reader, ReadResult, TreeFile } from "../../deploy/read/input.ts";
 import { SourceError } from "../source_error.ts";
@@ -31,6 +32,10 @@ export class CommitFiles {
   readonly #externalLinks = new Set<string>();
   /** The files and directories that are loaded in full. */
   readonly #loadedPaths: string[] = [];
+  /**
+   * True if the size limits allowed only top-level project files to be loaded. That is enough for Compose, but not for
+   * manifests.
+   */
   #mayLackManifests = false;
 
   /** `path` is the file or directory to deploy, and "" is the root. Throws SourceError if it does not exist. */
@@ -65,7 +70,7 @@ export class CommitFiles {
     throw this.#tooLargeError(this.#directory);
   }
 
-  /** Frees the memory of files that the reader does not use, because a build may wait for a long time. */
+  /** Unloads the files that the reader does not need. This saves memory while the commit waits for a long build. */
   unloadUnused({ requestedPaths = [] }: ReadResult): void {
     for (const path of this.#files.keys())
       if (path !== this.#path && !mayBeDeployed(path) && !requestedPaths.some((used) => isWithin(path, used)))
@@ -113,7 +118,10 @@ export class CommitFiles {
     for (const [path, note] of selection.notes) this.#notes.set(path, note);
   }
 
-  /** A link such as `storage -> /data` has a meaning inside an image, so it is allowed if only a build uses it. */
+  /**
+   * Throws if the deployed directory has a symlink to outside the repository. A link such as `storage -> /data` is
+   * allowed if only an image build uses it, because it resolves inside the image.
+   */
   #checkOmittedPaths({ builds = [], requestedPaths = [], problem, type }: ReadResult): void {
     const mayBuild = builds.length > 0 || (problem !== undefined && type === "compose");
     const isRead = (link: string) =>

@@ -97,7 +97,7 @@ export class CommitTree {
     return this.isDirectory(current) || this.#entries.get(current)?.type === "file" ? current : undefined;
   }
 
-  /** Returns the file `root` or the files below it, or undefined if they exceed the limits. */
+  /** Selects all files under `root`, which may itself be a file. Returns undefined if they exceed the limits. */
   select(root: string, limits: FileLimits, isWanted: (path: string) => boolean = () => true): Selection | undefined {
     const files = new Map<string, TreeEntry>();
     const notes = new Map<string, string>();
@@ -106,7 +106,7 @@ export class CommitTree {
     let visits = 0;
     const visit = (name: string, path: string, ancestors: readonly string[]): boolean => {
       if (ancestors.length > maxDepth) throw tooComplexError();
-      // Symlinks to directories can multiply the number of paths.
+      // Limit the number of visits, because symlinks to directories can multiply the number of paths.
       if (++visits > 2 * (this.#entries.size + this.#children.size + limits.files)) return false;
       const resolvedPath = this.resolve(parentOf(path), path.slice(path.lastIndexOf("/") + 1));
       if (resolvedPath === outsideRepository) externalLinks.push(name);

@@ -46,7 +46,10 @@ export interface FetchedCommit {
   readBlobs(blobs: readonly TreeEntry[]): Promise<ReadonlyMap<string, Uint8Array>>;
   /** Reads one blob in chunks, without holding all of it in memory. */
   streamBlob(blob: TreeEntry): AsyncIterable<Uint8Array>;
-  /** Stops counting this commit towards the limit of concurrent fetches. Call it before a build. */
+  /**
+   * Frees this commit's slot in the limit on concurrent fetches. Call it before a build, so that the build does not
+   * block other fetches.
+   */
   releaseSlot?(): void;
 }
 

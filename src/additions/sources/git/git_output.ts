@@ -46,7 +46,7 @@ export function parseTree(output: string): Map<string, TreeEntry> {
   for (const line of output.split("\0")) {
     const [, mode, id = "", size = "", path = ""] = /^(\d{6}) \w+ ([0-9a-f]+) +(\d+|-)\t(.+)$/s.exec(line) ?? [];
     if (mode === undefined) continue;
-    // git's own commands never write such a tree, but a server can send one.
+    // Reject unsafe path components. git never creates them, but a malicious server can send them.
     if (path.split("/").some((part) => part === "" || part === "." || part === ".."))
       throw new SourceError("Invalid", 'the commit contains a file whose path has an empty, "." or ".." component');
     const type = mode === "120000" ? "symlink" : mode === "160000" ? "submodule" : "file";
@@ -76,8 +76,8 @@ export function parseBlobs(output: Buffer): Map<string, Uint8Array> {
 export const maxDownloadBytes = 256 * 1024 * 1024;
 
 /**
- * Maps git's standard error to a predefined message. git echoes the remote server's response, and showing that would
- * let a user read responses from any host that this server can reach.
+ * Maps git's standard error to a predefined message. The original text is never shown, because it can quote the
+ * remote's response. A user could otherwise read responses from any host that Wherry can reach.
  */
 export function gitFailure(stderr: string, { host, port, transport }: RepositoryUrl): SourceError {
   const localOutput = stderr.replace(/^(remote:|fatal: remote error:).*$/gm, "");
@@ -85,7 +85,8 @@ export function gitFailure(stderr: string, { host, port, transport }: Repository
     new SourceError("Unreachable", `cannot connect to ${host} port ${port}: ${reason}. Check the URL and the network`);
   const authenticationError = (message: string) => new SourceError("AuthenticationFailed", message);
   const status = /returned error: (\d{3})/.exec(localOutput)?.[1];
-  // index-pack prints nothing if the file size limit kills it, but it prints an error for every other failure.
+  // Detect whether the file size limit killed index-pack. In that case, git's "invalid index-pack output" is the only
+  // error. For any other failure, index-pack adds an error of its own.
   const isKilled =
     /invalid index-pack output/.test(localOutput) && localOutput.match(/^(fatal|error):/gm)?.length === 1;
   if (isKilled || /File too large|died of signal 25|Out of memory|Cannot allocate memory/i.test(localOutput))

@@ -1,6 +1,6 @@
 import type { Git } from "./git.ts";
 
-/** Limits how many git processes a server runs at a time, however many sources and requests there are. */
+/** Limits the number of concurrent git processes, across all repositories and requests on this server. */
 export function limitedGit(git: Git): Git {
   const [lookups, fetches] = [semaphore(8), semaphore(2)];
   return {

@@ -56,7 +56,7 @@ export function parseRepositoryUrl(text: string): RepositoryUrl {
   const port = givenPort === undefined ? defaultPorts[transport] : Number(givenPort);
   if (port < 1 || port > 65535) throw invalid(`the port ${givenPort} is not between 1 and 65535`);
   if (transport === "ssh" && user === undefined) throw invalid("it has no user name, as in ssh://git@HOST/PATH");
-  // git decodes these escapes in the path before it sends the path to the server.
+  // Reject percent-encoded control characters, because git decodes them before it sends the path to the server.
   if (/%[01][0-9a-f]/i.test(path)) throw invalid("its path contains a control character");
   const host = givenHost.toLowerCase();
   const authority = `${user === undefined ? "" : `${user}@`}${host}${givenPort === undefined ? "" : `:${port}`}`;

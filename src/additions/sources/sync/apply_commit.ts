@@ -1,6 +1,9 @@
 /**
- * Applies a commit of a Git source, and records the result in its status. A "record" is the stored list of a
- * deployment's objects. A "hazard" is a risky change that a user must approve.
+ * Applies a commit of a Git source, and stores the result in the source's status. Terms:
+ * - record: the stored list of an app's objects.
+ * - hazard: a risky change that a user must approve.
+ * - trial: the period after an apply in which a failure causes a rollback.
+ * - revision: a token that changes when the source is edited or a sync is requested.
  */
 
 import { rfc3339 } from "../../../env/clock.ts";
@@ -31,7 +34,10 @@ import type { SyncState } from "./sync_state.ts";
 
 const historyLength = 10;
 
-/** Adopts a commit that a previous leader or an older release has already applied. Only its record is written. */
+/**
+ * Adopts a commit that was already applied by a previous leader or an older Wherry version. Only writes the record, if
+ * it is missing.
+ */
 export async function adoptCommit(
   state: SyncState,
   source: StoredSource,
@@ -79,6 +85,7 @@ export async function applyCommit(
   const options = { ...state.previewOptions(source), allow };
   const { unfinished } = state.status;
   const isRetry = unfinished?.commitId === commit.id && unfinished.revision === revision;
+  // Do not retry if a user has stopped a service since the first attempt, because the apply would start it again.
   if (isRetry) await requireNoNewStop(attempt.api, bundle, unfinished.stops);
   const previewResult = await preview(attempt, bundle, options);
   const switchingHazards = switchHazards(deployment ?? earlierDeployment(state.earlierProject, bundle), bundle);
@@ -91,8 +98,8 @@ export async function applyCommit(
     if (isRetry) await requireNoNewStop(attempt.api, bundle, unfinished.stops);
     else state.update({ unfinished: { commitId: commit.id, revision, stops: await stopsOf(attempt.api, bundle) } });
     if (switchingHazards.length > 0) await state.context.releaseRecords(name);
-    // Clear the earlier commit's revision, because that commit is no longer fully applied if this apply is
-    // interrupted.
+    // Clear `applied.revision`, so that the previous commit no longer counts as applied. An interrupted apply would
+    // leave it partly overwritten.
     const applied = before && { ...before, revision: "" };
     state.update({ applying: commit, applied, trial, error: undefined, deployment: deploymentIdOf(bundle) });
     await state.store(source);
@@ -135,7 +142,7 @@ export async function applyCommit(
       revision,
       at,
       error: result.isOk ? undefined : failureOf(failure, secrets, commit),
-      // An apply that changes nothing is not a release, so it keeps the previous apply's value.
+      // An apply that changes nothing creates no release. In that case, keep the previous `hasRelease`.
       hasRelease: result.release !== undefined || before === undefined || before.hasRelease,
     },
     history: [{ commit, at, isOk: result.isOk, release: result.release }, ...history].slice(0, historyLength),
@@ -166,7 +173,7 @@ export function recordInterruptedApply(
 export const releaseOrigin = ({ name, definition }: StoredSource, commit: Commit, buildLog: string | undefined) =>
   ({ via: "git", user: definition.user.name, source: name, commit, buildLog }) as const;
 
-/** Returns the log of the commit's build, unless an earlier release already has it. */
+/** Returns the log of the commit's build, unless it was already saved with a previous release of the app. */
 function unreleasedBuildLog({ status: { build }, builds }: SyncState, commit: Commit): string | undefined {
   const isNew = build?.commit.id === commit.id && build.state === "succeeded" && builds.releasedBuild !== build.id;
   return isNew ? logPage(builds.log).text : undefined;

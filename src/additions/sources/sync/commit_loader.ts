@@ -1,7 +1,8 @@
 /**
- * Loads the newest commit of a Git source, and maintains `status.build`. A build runs in the background, so the polls
- * still notice a newer commit or a failing workload. Only a poll copies the build's result into the status, and then
- * applies the commit. Clients therefore never see a finished build and an idle source with the old commit.
+ * Loads the newest commit of a Git source, and maintains `status.build`. Builds run in the background, so that polling
+ * can still detect a newer commit or a failing workload. A build's result is published by the same poll that applies
+ * the commit. Otherwise clients could see a finished build and an idle source, and wrongly conclude that the commit is
+ * deployed.
  */
 import { rfc3339 } from "../../../env/clock.ts";
 import { describeError } from "../../../env/log.ts";
@@ -32,7 +33,9 @@ export class CommitLoader {
     return this.#job?.build?.log;
   }
 
-  /** Returns the newest commit, or why it has no images. Returns undefined while it is being built. */
+  /**
+   * Returns the newest commit, or a Failure if its images cannot be built. Returns undefined while a build is running.
+   */
   async newest(source: StoredSource, attempt: Attempt): Promise<LoadedCommit | RejectedCommit | Failure | undefined> {
     const jobSource = this.#job?.source;
     if (jobSource && (jobSource.rebuildId !== source.rebuildId || !equalJson(jobSource.definition, source.definition)))
@@ -44,14 +47,14 @@ export class CommitLoader {
     return (await this.#knownResult(source, attempt, ref.commitId)) ?? this.#load(source, attempt, ref);
   }
 
-  /** `reason` completes "the build was cancelled, because ...". */
+  /** Cancels the running job, if any. `reason` completes the sentence "The build was cancelled, because ...". */
   async cancel(reason: string): Promise<void> {
     await this.#job?.cancel();
     this.#finishBuild({ state: "cancelled" }, `The build was cancelled, because ${reason}\n`);
     this.#job = undefined;
   }
 
-  /** Returns undefined if the commit has to be fetched. */
+  /** Returns the cached commit or its failure, or undefined if the commit has to be fetched. */
   async #knownResult(source: StoredSource, attempt: Attempt, commitId: string) {
     const { context, status, newestCommit: cached } = this.#state;
     const { build } = status;
@@ -95,7 +98,8 @@ export class CommitLoader {
     const running = state.status.build?.state === "running" ? state.status.build : undefined;
     if (this.#job === undefined && running !== undefined)
       this.#failBuild(source, "the build was interrupted, because the leader has restarted or changed", true);
-    // A sync changes the revision, and takes over the running build.
+    // A sync request gives the source a new `revision` token. Copy it to the running build, so that the build also
+    // counts for that request.
     if (running && build) state.update({ build: { ...running, revision, services: [...build.services] } });
     if (result === undefined) return;
     if ("loaded" in result) {
@@ -134,17 +138,18 @@ export class CommitLoader {
     const state = this.#state;
     const { build } = state.status;
     if (build?.state !== "running") return;
-    // If the log was lost with the previous leader, a different ID makes clients read from the start.
+    // After a leader change, the running log is lost. Start an empty log with a different ID, so that clients reset
+    // their read offset.
     const log = this.runningLog ?? { build: `${build.id}-interrupted`, start: 0, text: "", isRunning: false };
     state.builds = { ...state.builds, log: finishLog(log, lastLines) };
     state.update({ build: { ...build, ...outcome, finishedAt: rfc3339(state.context.clock.now()) } });
   }
 
-  /** Lists the build as a failed release, if it has failed and will not be tried again. */
+  /** Adds a failed build to the app's release history, unless the build will be retried. */
   async #recordFinalFailure(source: StoredSource, attempt: Attempt, { bundle, commit }: JobBuild): Promise<void> {
     const { status, builds } = this.#state;
     if (status.build?.state !== "failed" || status.build.retryAt !== undefined) return;
-    // A commit that renames the project must not write to another project's releases without an approval.
+    // Skip a commit that renames the project, because it must not change another project's history without approval.
     if (switchHazards(status.deployment, bundle).length > 0) return;
     await recordFailedBuild(attempt, bundle, releaseOrigin(source, commit, logPage(builds.log).text));
   }

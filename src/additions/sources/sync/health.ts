@@ -1,4 +1,7 @@
-/** Checks whether the applied commit of a Git source runs and matches the cluster, and rolls it back if it fails. */
+/**
+ * Checks the commit that a Git source last applied: whether its workloads are healthy, and whether the cluster has
+ * drifted from it. Rolls back a failing commit.
+ */
 import { rfc3339 } from "../../../env/clock.ts";
 import { SecretMasker } from "../../../lib/secret_masker.ts";
 import { applyBundle } from "../../deploy/apply.ts";
@@ -63,6 +66,7 @@ export async function checkTrial(
   const { applied, unfinished, rollouts = [] } = state.status;
   let { trial } = state.status;
   if (trial === undefined || trial.hasPassed || applied === undefined || unfinished !== undefined) return;
+  // The verdict is "passed", "open", or the rollout that is failing.
   const verdict = verdictOf(trial, rollouts, workloads, state.context.clock.now() - Date.parse(applied.at));
   if (typeof verdict === "object" && trial.failure === undefined) {
     const message = `${objectText(verdict.object, definition.namespace)}: ${verdict.message}`;
@@ -129,7 +133,7 @@ async function rollBackTrial(
     ...failureOf(new SourceError("RolledBack", message), secrets, applied.commit),
     logLines: failure.logLines,
   };
-  // Keep the error of a newer commit that was rejected.
+  // Report the rollback, unless that would overwrite the error of a newer, rejected commit.
   if (state.failure === undefined || state.failure === applied.error) state.failure = error;
   state.appliedCommit = undefined;
   state.update({
@@ -138,14 +142,17 @@ async function rollBackTrial(
     drift: [],
     objects: inventoryAfterRollback(objects, changes, result.record?.objects ?? []),
     removed: changes.flatMap(({ object, action }) => (action === "orphan" ? objectReference(object) : [])),
-    // The commit stays the applied one, so that later polls do not try it again.
+    // Keep the rolled-back commit in `applied`, so that later polls do not deploy it again.
     applied: { ...applied, at: rfc3339(state.context.clock.now()), error },
     history: history.map((entry, index) => (index === 0 ? { ...entry, isOk: false } : entry)),
   });
   state.context.log.warn("rolled back a commit", { source: name, commit: applied.commit.id, release });
 }
 
-/** Adds the log lines, and the reason why there was no rollback, to an error of the applied commit. */
+/**
+ * If `error` concerns the applied commit, adds the details of its failed trial: the container's log lines, and why it
+ * was not rolled back.
+ */
 export function withTrialFailure(state: SyncState, error: Failure): Failure {
   const { trial, applied } = state.status;
   if (trial?.failure === undefined || error.commit?.id !== applied?.commit.id) return error;
@@ -166,7 +173,7 @@ export function degradedFailure(state: SyncState, source: StoredSource): Failure
 }
 
 /**
- * Measures drift, and prunes the removed objects that could not be deleted earlier because old pods still used them.
+ * Measures drift. Also prunes objects that were removed from Git but were still in use by old pods during the apply.
  */
 export async function measureDrift(
   state: SyncState,
@@ -184,6 +191,7 @@ export async function measureDrift(
   );
   const isSettled = (state.failure ?? state.status.rollouts) === undefined && previewResult.problems.length === 0;
   if (canPrune && isSettled && options.prunes) {
+    // Select no manifests, so that this call only prunes.
     await applyBundle(attempt, bundle, { ...options, only: () => false });
     previewResult = await preview(attempt, bundle, options);
   }

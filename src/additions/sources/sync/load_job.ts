@@ -26,18 +26,20 @@ export interface JobBuild {
   readonly bundle: Bundle;
   readonly startedAt: string;
   readonly services: string[];
-  /** Hides the values of variables, which a build argument can bring into the log. */
+  /** Masks the values of variables, because they can appear in the log as build arguments. */
   readonly masker: SecretMasker;
   log: BuildLog;
 }
 
 export type JobResult = { readonly loaded: LoadedCommit | RejectedCommit } | { readonly error: unknown };
 
-/** Carries an error past `withCommit`, which would otherwise take it for an invalid commit. */
+/** Wraps a build error, so that `withCommit` rethrows it instead of reporting the commit as invalid. */
 class BuildError extends Error {}
 class BuildNotAllowed extends Error {}
 
-/** Throws if the commit could not be applied anyway, so that it is not built in vain. */
+/**
+ * Throws if the user may not build, or if the commit could not be applied after the build. This avoids useless builds.
+ */
 export async function requireBuildable(state: SyncState, source: StoredSource, attempt: Attempt, bundle: Bundle) {
   requireRightToBuild(state.context, source.definition.user, bundle.namespace);
   const result = await preview(attempt, bundle, state.previewOptions(source));
@@ -71,8 +73,8 @@ export class LoadJob {
   async #run(ref: RemoteRef): Promise<void> {
     const { context, status } = this.#state;
     const { name, definition } = this.source;
-    // Older releases chose between Compose and manifests for each commit and did not store the choice. For a commit
-    // that they applied, leave the type undefined so that it is detected again.
+    // Older Wherry versions did not store the source's type (Compose or manifests). If such a version applied this
+    // commit, leave the type undefined so that it is detected from the files.
     const isTypeUnknown =
       this.#state.isApplied(this.source, ref.commitId) && (definition.type ?? status.deployment) === undefined;
     const draft = { ...definition, type: isTypeUnknown ? undefined : typeOf({ definition, status }) };
@@ -85,7 +87,10 @@ export class LoadJob {
     this.#stop.abort();
   }
 
-  /** Returns the commit with placeholder images if it may not be built. */
+  /**
+   * Converts the commit and builds its missing images. If building is not allowed, returns the commit with placeholder
+   * images.
+   */
   async #load(attempt: Attempt, open: OpenCommit): Promise<LoadedCommit> {
     const unbuilt = await open.convert();
     this.#state.addGeneratedValues(unbuilt.bundle.generated);
@@ -104,7 +109,8 @@ export class LoadJob {
       cache: state,
       mayBeLost: (image) => !isApplied && mayBeLost(state.status, commit.id, image),
       beforeBuild: async (service) => {
-        // Trigger a poll, which stores the images built so far, so that a new leader does not build them again.
+        // Between builds, trigger a poll to store the images built so far. They then need no rebuild after a leader
+        // change.
         if (this.build !== undefined) state.context.wake(source);
         else if (isApplied || !(await isBuildable())) throw new BuildNotAllowed();
         this.#beginBuild(unbuilt).services.push(service);
@@ -116,7 +122,8 @@ export class LoadJob {
       },
     }).catch((cause: unknown) => {
       if (cause instanceof BuildNotAllowed) return undefined;
-      // A missing Dockerfile fails before any build has started, and counts as a failed build too.
+      // Record a build even if none has started, so that an early error, such as a missing Dockerfile, is reported as a
+      // failed build.
       if (!isApplied && !attempt.signal.aborted) this.#beginBuild(unbuilt);
       throw new BuildError("the build failed", { cause });
     });

@@ -25,7 +25,10 @@ const comparableStatusJson = ({ changedAt: _, ...status }: SourceStatus) =>
 
 export class SyncState {
   readonly context: SyncContext;
-  /** The remembered images and the last build log. Replace the value to have it stored with the status. */
+  /**
+   * The image cache and the last build log. Assign a new object instead of mutating it, because `store` detects changes
+   * by identity.
+   */
   builds: StoredBuilds;
   newestCommit: { readonly revision: string; readonly loaded: LoadedCommit | RejectedCommit } | undefined;
   /** The applied commit, which drift is measured against. */
@@ -34,7 +37,7 @@ export class SyncState {
   failure: Failure | undefined;
   /** True once the stored list of the deployment's objects is known to exist. */
   hasRecord = false;
-  /** The Compose project that was running when an earlier release's objects were adopted. */
+  /** The Compose project that an older Wherry version deployed for this source. Set when its objects are adopted. */
   earlierProject: string | undefined;
   readonly #generatedSecrets: Record<string, string> = {};
   #status: SourceStatus;
@@ -64,12 +67,18 @@ export class SyncState {
     return { previous, prunes: source.definition.spec.prune };
   }
 
-  /** Adds generated passwords and user names to `secretsOf`. Generated domains are not secret. */
+  /**
+   * Adds generated passwords and user names to the values that are masked. Generated domains are skipped, because they
+   * are not secret.
+   */
   addGeneratedValues(values: Draft["variables"] = {}): void {
     for (const [name, value] of Object.entries(values)) if (generatorOf(name)) this.#generatedSecrets[name] = value;
   }
 
-  /** The values to mask in the status, because its readers may not have the right to read Secrets. */
+  /**
+   * Returns the secret values to mask in the status. Users who can see the status are not necessarily allowed to read
+   * Secrets.
+   */
   secretsOf({ definition }: StoredSource): Pick<Draft, "variables"> {
     return { variables: withGenerated(definition.variables, this.#generatedSecrets) };
   }

@@ -26,7 +26,8 @@ export function readEvent(headers: Headers): WebhookEvent {
   if (header === undefined)
     throw new StatusError(400, "BadRequest", "the request has no event header of GitHub, GitLab, Gitea or Forgejo");
   const contentType = headers.get("content-type")?.split(";")[0]?.trim().toLowerCase();
-  // Forms are GitHub's default. Gitea's forms are not supported, because its signature does not cover the bytes sent.
+  // GitHub sends form-encoded bodies by default. They are rejected from Gitea, because Gitea's signature does not cover
+  // the raw form body.
   const isForm = provider === "github" && contentType === "application/x-www-form-urlencoded";
   if (!isForm && contentType !== "application/json")
     throw new StatusError(
@@ -50,8 +51,9 @@ function parsePush(body: string, isForm: boolean): z.infer<typeof Push> | undefi
 }
 
 /**
- * Returns why the event needs no poll, or undefined if it needs one. `sourceRef` is empty for the default branch.
- * A push with a missing or unknown payload needs a poll, because only the repository can tell what has changed.
+ * Returns the reason to ignore the event, or undefined if it should trigger a poll. `sourceRef` is the deployed branch
+ * or tag, or "" for the default branch. A push with a missing or unrecognized payload always triggers a poll, because
+ * it may affect that branch.
  */
 export function reasonToIgnore(event: WebhookEvent, body: string | undefined, sourceRef: string): string | undefined {
   if (event.type === "ping") return "ping received; the webhook works";

@@ -1,12 +1,12 @@
 import { type Clock, sleep } from "../../../env/clock.ts";
 import { abortedWith } from "../../../lib/abort.ts";
 
-/** Wakes a polling loop early. If it fires while the loop works, the next sleep is skipped. */
+/** Wakes a polling loop early. If the trigger fires while the loop is busy, the loop's next sleep is skipped. */
 export class PollTrigger {
   #count = 0;
   readonly #sleepers = new Set<AbortController>();
 
-  /** How often the trigger has fired. Read it before the loop's work, and pass it to `sleep` afterwards. */
+  /** How many times the trigger has fired. Read it before the loop's work, and pass it to `sleep` afterwards. */
   get count(): number {
     return this.#count;
   }

@@ -1,6 +1,7 @@
 /**
- * Receives push webhooks on any server. An authentic delivery is stored in its source's Secret, which the leader
- * watches. The caller has no cluster credentials, so a response never describes the cluster.
+ * Receives push webhooks for Git sources, on any server. A verified delivery is recorded in the source's Secret. The
+ * leader watches that Secret, and then polls the repository. Responses reveal nothing about the cluster, because the
+ * sender has no cluster credentials.
  */
 import { rfc3339 } from "../../../env/clock.ts";
 import { secretKind } from "../../../kinds/core/secret.ts";
@@ -20,12 +21,16 @@ type ReceiverContext = Pick<SourceContext, "client" | "clock" | "signingKey">;
 
 interface AuthenticDelivery {
   readonly provider: Provider;
+  /** Identifies the delivery, so that duplicates can be detected. */
   readonly fingerprint: string;
   /** Why the delivery needs no poll. */
   readonly ignored: string | undefined;
 }
 
-/** Limits and orders the writes to one source. Ignored events have a separate limit, so they cannot displace pushes. */
+/**
+ * Rate-limits and serializes the writes to one source. Ignored events have their own rate limit, so that they cannot
+ * crowd out pushes.
+ */
 interface WriteQueue {
   readonly pushes: TokenBucket;
   readonly ignoredEvents: TokenBucket;
@@ -130,7 +135,10 @@ export class WebhookReceiver {
     return response;
   }
 
-  /** Runs a store operation with a timeout. Its error is replaced, because it may name servers. */
+  /**
+   * Runs a store operation with a timeout. Any error becomes a generic 503, because the original message may reveal
+   * server names.
+   */
   #useStore<T>(operation: () => Promise<T>): Promise<T> {
     return new Promise((resolve, reject) => {
       const fail = () => reject(unavailable());
@@ -142,7 +150,8 @@ export class WebhookReceiver {
   }
 
   #queueOf(name: string): WriteQueue {
-    // There are far fewer sources than this, so most of the queues belong to removed sources.
+    // Clear the map to bound its size. A cluster has far fewer sources than `maxQueues`, so most entries are stale by
+    // now.
     if (this.#queues.size >= maxQueues) this.#queues.clear();
     const bucket = () => new TokenBucket(30, 1, () => this.#context.clock.monotonicMs());
     const queue = this.#queues.get(name) ?? { pushes: bucket(), ignoredEvents: bucket(), last: Promise.resolve() };

@@ -8,7 +8,7 @@ function verify(provider: Provider, headers: Record<string, string>, secret: str
   return verifier.finish();
 }
 
-// The examples in GitHub's "Validating webhook deliveries", and in the tests of Standard Webhooks.
+// Test vectors from GitHub's page "Validating webhook deliveries" and from the Standard Webhooks test suite.
 const digest = "757107ea0eb2509fc211221cce984b8a37570b6d7586c22c46f4379c8b043e17";
 const example = ["It's a Secret to Everybody", "Hello, World!"] as const;
 const standardHeaders = {

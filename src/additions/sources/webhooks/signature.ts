@@ -29,10 +29,11 @@ export function createVerifier(provider: Provider, headers: Headers, secret: str
     const verifier = hmacVerifier(key, `${header("webhook-id")}.${header("webhook-timestamp")}.`, (digest) =>
       signatures.some((signature) => equalSecrets(signature, `v1,${digest.toString("base64")}`)),
     );
-    // A retry has a new timestamp, but the same ID.
+    // Use the webhook ID as the fingerprint, because a retry keeps its ID but gets a new timestamp and signature.
     return { ...verifier, finish: () => verifier.finish() && fingerprintOf(sha256(header("webhook-id"))) };
   }
-  // GitLab's "secret token" is sent as it is. The HMAC only serves as the fingerprint.
+  // GitLab's "secret token" is sent in plain text and was compared above. The HMAC is computed only to get a
+  // fingerprint.
   const id = header("idempotency-key") || header("x-gitlab-event-uuid");
   return hmacVerifier(secret, id, () => hasSecretToken);
 }

@@ -1,4 +1,6 @@
-/** The types of push webhooks, with which a Git provider makes a source poll its repository at once. */
+/**
+ * The types for push webhooks. A webhook makes a Git source (a repository that Wherry deploys from) poll immediately.
+ */
 import { z } from "zod";
 
 /** "gitea" includes Forgejo. */
@@ -9,14 +11,14 @@ export type Provider = z.infer<typeof Provider>;
 export const Delivery = z.object({ at: z.string(), provider: z.string(), result: z.string() });
 export type Delivery = z.infer<typeof Delivery>;
 
-/** What every reader of the source sees. */
+/** The webhook state that anyone who can read the source may see. It omits the secret. */
 export const WebhookSummary = z.object({ lastDelivery: Delivery.optional() });
 
 export const StoredWebhook = WebhookSummary.extend({
   secret: z.string().min(1),
   /** Counts the deliveries that requested a poll. The leader polls whenever it increases. */
   pushCount: z.number(),
-  /** The fingerprints of the last deliveries, newest first. */
+  /** Hashes of the most recent deliveries, newest first. They are used to detect duplicates. */
   fingerprints: z.array(z.string()),
 });
 export type StoredWebhook = z.infer<typeof StoredWebhook>;
@@ -34,9 +36,9 @@ export const WebhookChange = z
   .refine(({ rotate, secret }) => !rotate || secret === undefined, "give either rotate or a secret, not both");
 export type WebhookChange = z.infer<typeof WebhookChange>;
 
-/** The values to enter at the provider. */
+/** The values that the user enters in the Git provider's webhook settings. */
 export const WebhookSetup = z.object({
-  /** The URL's path, which every server's API port serves. */
+  /** The path of the webhook URL. It is served on the API port of every server. */
   path: z.string(),
   /** The URL under the console's hostname. Missing if the console has no hostname with a valid certificate. */
   url: z.string().optional(),

@@ -1,4 +1,7 @@
-/** The URL path of a source's webhook. It ends in a key that only this cluster's servers can derive from the name. */
+/**
+ * The URL path of a Git source's webhook. The path ends in a key, an HMAC of the source's name, so that it cannot be
+ * guessed.
+ */
 import { createHmac } from "node:crypto";
 import { webhooksPrefix } from "../sources_path.ts";
 import { equalSecrets } from "./signature.ts";

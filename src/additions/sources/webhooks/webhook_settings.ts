@@ -1,4 +1,6 @@
-/** Enables and disables a source's push webhook. `read` returns the source, and must authorize the caller. */
+/**
+ * Enables and disables a Git source's push webhook. The `read` callbacks must authorize the user and return the source.
+ */
 import type { SourceContext } from "../context.ts";
 import { encodeValue, type StoredSource } from "../stored_source.ts";
 import { updateSource } from "../update_source.ts";

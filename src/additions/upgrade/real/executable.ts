@@ -30,7 +30,7 @@ async function architectureOfFile(path: string): Promise<string | undefined> {
  */
 function extract(archive: string, output: number | "pipe") {
   const args = ["-xOf", archive, "--wildcards", "--no-wildcards-match-slash", "wherry-*/wherry"];
-  // Decompression takes most of the staging time, and xz before 5.6 uses one thread by default.
+  // Request two threads, because decompression is the slowest step, and xz before 5.6 uses only one by default.
   const env = { XZ_DEFAULTS: "--threads=2", ...process.env };
   const tar = spawn("tar", args, { env, stdio: ["ignore", output, "pipe"], timeout: programTimeoutMs });
   let stderrText = "";
@@ -64,7 +64,7 @@ export async function architectureIn(archive: string): Promise<string | undefine
   return executableArchitecture(header);
 }
 
-/** Writes the archive's executable to `path`. The archive may be the executable itself. */
+/** Writes the archive's executable to `path`. `archive` may also be a plain executable, which is copied. */
 export async function unpack(archive: string, path: string): Promise<void> {
   if ((await architectureOfFile(archive)) !== undefined) await copy(archive, path);
   else {
@@ -127,8 +127,8 @@ export async function linkOrCopy(from: string, to: string): Promise<void> {
  * is written.
  */
 export async function replace(executable: string, source: string, beforeRename = async () => {}): Promise<void> {
-  // Several nodes on one host may share the executable. Put the inode number of this node's upgrade directory in the
-  // temporary file's name, so that the nodes use different files.
+  // Several nodes on one host may share the executable, so each node needs its own temporary file. The inode number of
+  // this node's `DATA-DIR/upgrade` directory, which contains `source`, makes the name unique.
   const directoryInode = (await stat(dirname(dirname(source)))).ino;
   const temporary = join(dirname(executable), `.${basename(executable)}.${directoryInode}.new`);
   try {

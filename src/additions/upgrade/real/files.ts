@@ -1,6 +1,7 @@
 /**
- * Manages the files in `DATA-DIR/upgrade`: the archives, the staged and previous executables, and the record of the
- * current upgrade attempt.
+ * Manages the files in `DATA-DIR/upgrade`: the release archives, the staged (next) and previous executables, and the
+ * state of the current upgrade attempt. The node's version history is kept separately, in the installation record
+ * (`DATA-DIR/installation.json`).
  */
 import { createHash } from "node:crypto";
 import { createReadStream, existsSync } from "node:fs";
@@ -117,7 +118,10 @@ export class UpgradeFiles {
     await unpack(archive, this.stagedPath);
   }
 
-  /** Saves the running executable, so that a rollback is possible even if `install` never runs on this node. */
+  /**
+   * Saves a copy of the running executable for a rollback. Normally `install` saves the old executable, but it is not
+   * called if another node on this host replaces the file first.
+   */
   async saveRunningExecutable(runningPath: string, version: string): Promise<void> {
     if ((await readJson(`${this.#outgoingPath}.json`, Executable))?.version !== version)
       await this.#saveCopy(runningPath, version, this.#outgoingPath);
@@ -141,10 +145,14 @@ export class UpgradeFiles {
     await replace(executable, this.stagedPath, () => this.#saveCopy(executable, version, this.#previousPath));
   }
 
-  /** Finishes an installation. The new version calls this at its first start. */
+  /**
+   * Finishes an installation. The new version calls this at its first start. `isUntried` means that another node on
+   * this host installed the executable. In that case, the copy from `saveRunningExecutable` becomes the previous
+   * executable.
+   */
   async completeInstallation(executable: string, version: string, isUntried: boolean): Promise<void> {
-    // Earlier releases install a hard link, which has the data directory's SELinux label. Restore the original
-    // attributes.
+    // Older Wherry releases install the new executable as a hard link to the staged file, so it gets the data
+    // directory's SELinux label. Copy the correct attributes from the previous executable.
     if ((await isSameFile(executable, this.stagedPath)) && (await this.readStaged())?.source !== "previous")
       await copyAttributes(this.#previousPath, executable);
     const outgoing = await readJson(`${this.#outgoingPath}.json`, Executable);
@@ -155,8 +163,8 @@ export class UpgradeFiles {
   }
 
   /**
-   * Returns the version that `version` replaced, if its executable is still saved. Returns undefined after a manual
-   * installation, because the saved executable then belongs to an earlier upgrade.
+   * Returns the version that ran before `version`, if its executable is still saved. Returns undefined if `version` was
+   * installed manually, because the saved executable is then left over from an earlier upgrade.
    */
   async previousVersion(version: string): Promise<EarlierVersion | undefined> {
     const latest =
@@ -167,8 +175,9 @@ export class UpgradeFiles {
   }
 
   /**
-   * Returns the previous version if it is not in the installation record yet. It is read from the metadata file that
-   * every release writes next to the replaced executable. Earlier releases write only that file.
+   * Reads the previous version from the metadata file next to the previous executable. Returns undefined once that
+   * metadata has been moved into the installation record. Every release writes the metadata file, whereas older
+   * releases do not write the record.
    */
   async #unrecordedPrevious(): Promise<EarlierVersion | undefined> {
     const metadata = await readJson(`${this.#previousPath}.json`, Executable);
@@ -186,7 +195,7 @@ export class UpgradeFiles {
 
   /**
    * Moves the previous version's metadata into the installation record. Deletes the previous executable if it has the
-   * same version as the running one.
+   * same version as the running executable.
    */
   async recordPrevious(executable: string, version: string): Promise<void> {
     const unrecordedVersion = await this.#unrecordedPrevious();
@@ -213,7 +222,10 @@ export class UpgradeFiles {
     }));
   }
 
-  /** Deletes what was staged, and every archive whose checksum is not in `keep`. */
+  /**
+   * Deletes the staged executable, the copy of the running executable, and every archive whose checksum is not in
+   * `keep`.
+   */
   async discard(keep: readonly string[] = []): Promise<void> {
     for (const path of [this.stagedPath, this.#outgoingPath]) {
       await rm(`${path}.json`, { force: true });

@@ -309,7 +309,10 @@ test("a local rollback works once, even if the installed executable is broken", 
   await expect(rollBackLocally(dataDir(), noLock)).rejects.toThrow("there is nothing to roll back");
 });
 
-/** Creates the files that remain after an older release, which keeps no installation record, has installed 0.3.0. */
+/**
+ * Creates the files that an older Wherry release leaves behind when it upgrades to 0.3.0. Such a release does not write
+ * the installation record (installation.json).
+ */
 function upgradeByEarlierRelease(from: string): void {
   const files = join(dataDir(), "upgrade");
   for (const name of ["previous", "next"]) mkdirSync(join(files, name), { recursive: true });

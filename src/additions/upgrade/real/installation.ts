@@ -1,6 +1,7 @@
 /**
- * Performs an upgrade on one node: stages the new executable, runs it on trial as a child process, and installs it.
- * DESIGN.md lists the phases.
+ * Performs an upgrade on one node. The new executable is staged (unpacked), run on trial as a child process, and
+ * installed once the leader confirms it. The new version is then on probation: if it keeps crashing, the node rolls
+ * back. DESIGN.md lists the phases.
  */
 import { realpath, stat } from "node:fs/promises";
 import { processArchitecture } from "../../../env/architecture.ts";
@@ -59,7 +60,7 @@ export class NodeInstallation implements Installation {
     this.#probation = new Probation(this.#files, options);
   }
 
-  /** Resolves to the exit code when the node has to shut down. Call `afterShutdown` then. */
+  /** Resolves to the exit code when the node has to shut down. Call `afterShutdown` once the shutdown is complete. */
   get shutdownRequested(): Promise<number> {
     return this.#shutdownRequested.promise;
   }
@@ -117,12 +118,18 @@ export class NodeInstallation implements Installation {
     this.#options.execute(this.#options.executable, this.#options.args);
   }
 
-  /** Call this when the process exits. Code 2 means invalid settings or a removed node, which is not a crash. */
+  /**
+   * Call this when the process exits. Codes 0 and 2 do not count as crashes. Code 2 means that the settings are
+   * invalid, or that the node was removed from the cluster.
+   */
   beforeExit(code: number): void {
     if (code === 0 || code === 2) this.#probation.markStopped();
   }
 
-  /** Call this on SIGTERM, so that the process exits. A requested trial then begins at the next start. */
+  /**
+   * Call this on SIGTERM, so that the process exits instead of restarting. If a trial was requested, it begins at the
+   * next start.
+   */
   cancelRestart(): void {
     this.#isRestarting = false;
     this.#probation.markStopped();
@@ -132,6 +139,7 @@ export class NodeInstallation implements Installation {
     const { version, executable, args, clock, print } = this.#options;
     const files = this.#files;
     if (attempt.version === version) {
+      // If the phase is still "requested", there was no trial: another node on this host installed the executable.
       const isUntried = attempt.phase === "requested";
       await files
         .completeInstallation(executable, version, isUntried)
@@ -206,6 +214,8 @@ export class NodeInstallation implements Installation {
     if (request.type === "discard") return void (isBusy || (await files.discard()));
     if (request.type === "confirm") {
       if (!this.#isTrial || attempt?.id !== request.id) throw new Error("this node is not trying that upgrade");
+      // The new version must stay ready for a minimum period, the soak time. A leader that runs an older release does
+      // not wait for that period and omits `isSoaked`, so the node measures the time itself.
       const nowMs = this.#options.clock.monotonicMs();
       if (request.isSoaked === true || nowMs - (this.#readySinceMs ?? nowMs) >= legacySoakTimeMs(attempt.timeoutMs))
         await this.#saveAttemptAndStop({ ...attempt, phase: "confirmed", backup: request.backup });

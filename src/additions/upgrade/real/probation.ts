@@ -21,20 +21,29 @@ import { runTrial } from "./trial.ts";
 export const probationMs = 600_000;
 const crashLimit = 3;
 /**
- * A rollback first runs the previous version on trial. To pass, it must stay up this much longer than the new version's
- * longest run.
+ * Before a rollback, the previous version is run on trial, to check that it does not crash too. It must stay up for as
+ * long as the new version's longest run, plus this margin.
  */
 const marginMs = 5000;
 const readyTimeoutMs = 180_000;
 
-/** The process's next action: start the node, execute the installed file, or exit. */
+/**
+ * What the process does next: "start" starts the node, "execute" replaces the process with the installed executable
+ * (execve), and "exit" exits.
+ */
 export type NextAction = "start" | "execute" | "exit";
 
 const State = z.object({
   version: z.string(),
-  /** The crashes so far. `afterMs` is the time from one start to the next, so it is an upper bound on the uptime. */
+  /**
+   * The crashes so far. `afterMs` is an upper bound on how long the crashed process ran: it is measured from that
+   * process's start to the next start.
+   */
   crashes: z.array(z.object({ afterMs: z.number(), wasReady: z.boolean() })),
-  /** True if the previous version started successfully after this version had failed to start. */
+  /**
+   * True if the new version failed to start, but the previous version then started in a trial run. The new version gets
+   * one more attempt before it is rolled back.
+   */
   previousStarts: z.boolean().optional(),
 });
 type State = z.infer<typeof State>;
@@ -49,7 +58,9 @@ export interface ProbationOptions {
   readonly executable: string;
   readonly args: readonly string[];
   readonly bootId: () => Promise<string>;
+  /** Milliseconds since the host started. */
   readonly uptimeMs: () => number;
+  /** Resolves to the reason why the executable must not be replaced, if there is one. */
   readonly blocker: () => Promise<string | undefined>;
   readonly lock: (directory: string) => Promise<() => Promise<void>>;
   readonly clock: Clock;
@@ -97,7 +108,7 @@ export class Probation {
   async beforeStart(): Promise<NextAction> {
     const { dataDir, lock, uptimeMs } = this.#options;
     const unlock = await lock(dataDir).catch(() => undefined);
-    // Another process still holds the lock, so this one will fail to start anyway.
+    // If another process holds the data directory's lock, do not count a crash. This process will fail to start anyway.
     if (unlock === undefined || this.#state === undefined) return "start";
     await unlock();
     const [lastRun, bootId] = [await readJson(this.#runMarkerPath, RunMarker), await this.#options.bootId()];
@@ -116,7 +127,7 @@ export class Probation {
     const [state, run] = [this.#state, this.#runMarker];
     if (state === undefined || run === undefined || run.wasReady) return;
     this.#options.clock.schedule(probationMs, () => void this.#end());
-    // This start succeeded, so the earlier failures to start were not caused by the executable.
+    // Forget the crashes that happened during startup. This start succeeded, so the executable did not cause them.
     const crashes = state.crashes.filter(({ wasReady }) => wasReady);
     await Promise.all([
       this.#save({ version: state.version, crashes }),
@@ -145,7 +156,8 @@ export class Probation {
       if (result.isInterrupted) return "exit";
       if (!result.hasPassed) throw new Error(`${previous} ${result.outcome} too, so the cause is not the new version`);
       if (crashes.at(-1)?.wasReady === false && state.previousStarts !== true) {
-        // The new version may have failed only because a port or disk was unavailable until just before the trial.
+        // Retry the new version once. Its startup failures may have had a temporary cause, such as a port that was in
+        // use until just before the trial.
         print(`Wherry ${previous} starts; trying ${version} once more`);
         await this.#files.discard();
         await this.#save({ version, crashes: crashes.slice(1 - crashLimit), previousStarts: true });
@@ -187,8 +199,8 @@ export class Probation {
     try {
       rmSync(this.#runMarkerPath, { force: true });
     } catch {
-      // The stop will count as a crash. This cannot cause a rollback, because staging the previous version also fails
-      // on a disk that is not writable.
+      // The marker remains, so the next start counts this clean stop as a crash. That cannot cause a rollback, because
+      // a rollback also needs a writable disk.
     }
   }
 

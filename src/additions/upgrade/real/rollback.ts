@@ -9,8 +9,8 @@ import { versionOf, whyNotReplaceable } from "./executable.ts";
 import { UpgradeFiles } from "./files.ts";
 
 /**
- * Stages (prepares for installation) the executable that `version` replaced, and returns its version. Throws if that
- * executable is missing or too old for the stored data.
+ * Stages the previous executable, which means preparing it for installation, and returns its version. `version` is the
+ * current version. Throws if the previous executable is missing, or too old for the stored data.
  */
 export async function stagePrevious(files: UpgradeFiles, dataDir: string, version: string): Promise<string> {
   const previous = (await files.previousVersion(version))?.version;
@@ -31,8 +31,8 @@ async function throwIfTooOld(files: UpgradeFiles, dataDir: string, version: stri
   const backupHint =
     backup === undefined ? "" : `. The backup from before the upgrade is ${backup.path} on ${backup.node}`;
   if (tooOldReason !== undefined) throw new Error(tooOldReason + backupHint);
-  // Only servers record which storage formats the cluster has used, so an agent must assume that every format is in
-  // use.
+  // Only control-plane servers record which storage formats the cluster has used. An agent (worker node) must therefore
+  // assume that every format is in use.
   const [unsupportedFormat] =
     Object.entries(storedFormats).find(([, release]) => isOlderRelease(previous, release)) ?? [];
   if (unsupportedFormat !== undefined && (await realDisk.exists(`${dataDir}/${agentStateFile}`)))
@@ -51,10 +51,10 @@ interface Rollback {
 
 /** Installs the executable that `stagePrevious` staged. */
 export async function installPrevious(files: UpgradeFiles, { dataDir, version, executable, reason }: Rollback) {
-  // Check again, because a server that has run since the staging may have recorded a newer stored format.
+  // Check again, because the server may have started to use a newer storage format since `stagePrevious` ran.
   await throwIfTooOld(files, dataDir, version);
-  // Stage the executable again, because the staged file may be gone. An older release that is on a trial run deletes
-  // that file if the leader sends a "discard" request.
+  // Stage the executable again, because the staged file may be gone. An automatic rollback test-runs the previous
+  // version first, and an older release deletes the file if the leader sends a "discard" request during that run.
   await files.stage(undefined);
   await files.install(executable, version);
   // Ignore cleanup errors, such as a full disk, because the rollback has already succeeded.

@@ -1,4 +1,4 @@
-/** Connects a `NodeInstallation` to the running process. */
+/** Creates the `NodeInstallation`, which performs upgrades on this node, for the running process. */
 import { readFile } from "node:fs/promises";
 import { uptime } from "node:os";
 import { realClock } from "../../../env/real/clock.ts";
@@ -6,7 +6,10 @@ import { whyNotReplaceable } from "./executable.ts";
 import { type InstallationOptions, NodeInstallation } from "./installation.ts";
 
 interface ProcessOptions extends Pick<InstallationOptions, "dataDir" | "version" | "print" | "lock"> {
-  /** Returns the reason why the settings forbid an upgrade, or undefined if they allow it. */
+  /**
+   * Returns why the settings forbid an upgrade, or undefined if they allow it. `isCompiled` is false if Wherry runs
+   * from source instead of as a single executable.
+   */
   readonly whyUpgradeForbidden: (isCompiled: boolean) => string | undefined;
 }
 

@@ -22,8 +22,8 @@ export async function runTrial(
   timeoutMs: number,
   clock: Clock,
   /**
-   * How long the child must run, from its start, to pass the trial. Omit it if the cluster's leader confirms the new
-   * version instead.
+   * The child passes the trial if it becomes ready and runs for this long, measured from its start. Omit this argument
+   * if the cluster's leader decides whether the trial has passed.
    */
   requiredUptimeMs?: number,
 ): Promise<TrialResult> {
@@ -45,7 +45,7 @@ export async function runTrial(
       stop();
     }),
   ];
-  // Detect readiness from the "ready" line, because every release prints it, including those that predate trials.
+  // Detect readiness from the "ready" line on standard output, because even the oldest Wherry releases print it.
   if (requiredUptimeMs !== undefined && child.stdout !== null)
     createInterface({ input: child.stdout }).on("line", (line) => {
       console.log(line);

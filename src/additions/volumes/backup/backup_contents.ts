@@ -1,7 +1,6 @@
 /**
- * Determines the state of each item in a backup, from the backup's restic snapshots and its manifest (the file that
- * lists what the backup saved). An "item" is a volume, a host path, a database dump or an image. The "inventory" is the
- * cluster's list of items, with stable IDs.
+ * Determines the state of each item in a backup. An item is a volume, a host path, a database dump or an image. The
+ * state comes from the backup's restic snapshots and from its manifest, a file that lists what the backup saved.
  */
 import { claimItemId } from "../../inventory/item.ts";
 import type { DataManifest, ManifestItem } from "./manifest.ts";
@@ -9,11 +8,11 @@ import { isConsistent, type LabelledSnapshot, type SnapshotLabel } from "./tags.
 
 /** An item that a backup saved, or tried to save. */
 export interface BackupEntry {
-  /** The item's ID in the inventory. */
+  /** The item's ID, which is the same in every backup, such as "claim/shop/data". */
   readonly item: string;
   readonly title: string;
   readonly namespace?: string | undefined;
-  /** The ID shared by the items that the same pods use, which must be restored together. */
+  /** The ID of the item's group. Items that are used by the same pods form a group, and must be restored together. */
   readonly group?: string | undefined;
   /** The PersistentVolume's name, and the UID of its claim. Either can change while `item` stays the same. */
   readonly volume?: string | undefined;

@@ -18,6 +18,7 @@ export class CommandBudget {
   readonly #limitMs: number;
   #usedMs = 0;
   #command: RunningCommand | undefined;
+  /** Set while time is being charged to the budget. */
   #chargingPeriod: { readonly sinceMs: number; readonly timer: Timer } | undefined;
 
   constructor(clock: Clock, limitMs = defaultCommandLimitMs) {
@@ -50,7 +51,7 @@ export class CommandBudget {
     };
   }
 
-  /** Awaits the promise without charging the budget. Use it for time that a command spends blocked by Wherry. */
+  /** Awaits the promise without charging the time to the budget. Use it while a command has to wait for Wherry. */
   async waitWithoutCharging(waiting: Promise<void>): Promise<void> {
     this.#pause();
     try {

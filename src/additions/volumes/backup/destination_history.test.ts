@@ -16,6 +16,7 @@ import { lastGoodBackups } from "./last_good.ts";
 import { ensurePassword } from "./password.ts";
 import { repositoryName } from "./repository.ts";
 
+/** An archive is the file that holds a backup's API objects. Volume data is stored in a restic repository beside it. */
 const archiveOf = (day: number, cluster = "ours") => backupName(day * 86_400_000, ownerOf(cluster, "1", "nightly"));
 
 describe.each(["/backups", "s3://harbour"])("the check for lost backups at the destination %s", (destinationUrl) => {
@@ -40,6 +41,7 @@ describe.each(["/backups", "s3://harbour"])("the check for lost backups at the d
     await check();
     for (const name of [archiveOf(1), archiveOf(2), archiveOf(3, "another"), resticConfig]) await put(name);
     await addBackupToHistory(client, destination, archiveOf(2));
+    // This is the name of a manual backup, which the check does not expect to find.
     await addBackupToHistory(client, destination, backupName(9e9));
     await check();
     await destination.remove(archiveOf(2));

@@ -1,7 +1,9 @@
 /**
- * Stores a record for each backup destination (a directory or an S3 bucket) in a ConfigMap. The record outlives the
- * backup schedule, so that lost backups are detected, and so that a re-enabled schedule keeps its retention policy. A
- * destination holds "archives" of the API objects and a restic "repository" of volume data.
+ * Stores a record for each backup destination (a directory or an S3 bucket) in a ConfigMap. A destination holds one
+ * archive of API objects per backup, and a restic repository with the volume data.
+ *
+ * The record is kept even if the backup schedule is removed. This lets Wherry detect lost backups, and lets a
+ * re-enabled schedule keep its retention policy.
  */
 import { z } from "zod";
 import type { Client } from "../../../client/client.ts";
@@ -29,8 +31,8 @@ const historyKey = "destinations.json";
 const maxRecords = 100;
 
 /**
- * The state of the daily integrity check, which reads one part of the repository at a time: the last part checked, and
- * the failure, if any.
+ * The state of the daily integrity check, which reads a different part of the repository each day. It holds the number
+ * of the last part that was checked, and the error if the check failed.
  */
 const CheckProgress = BackupState.pick({ checkedPart: true, checkProblem: true });
 type CheckProgress = z.infer<typeof CheckProgress>;
@@ -134,7 +136,7 @@ export async function addBackupToHistory(client: Client, destination: Destinatio
   const password = await findPassword(client);
   const repository = password === undefined ? undefined : repositoryName(password);
   await updateDestinationRecord(client, destination.name, {
-    // Only a scheduled archive has an `owner` in its name.
+    // Record only scheduled archives. Their names identify the cluster and schedule that wrote them (`owner`).
     ...(parseBackupName(backup)?.owner === undefined ? {} : { archive: backup }),
     ...(repository !== undefined && (await hasRepository(destination, repository)) ? { repository } : {}),
   });
@@ -200,8 +202,8 @@ function describeLoss(to: string, inspection: Awaited<ReturnType<typeof inspectD
 }
 
 /**
- * Whether `name` is `archive` or a later archive of the same cluster. A later archive is accepted because a restored
- * cluster may remember an archive that retention has since deleted.
+ * Whether `name` is `archive`, or a later archive of the same cluster. A cluster that was restored from a backup may
+ * expect an old archive that has since expired, so a later archive is accepted too.
  */
 function isSameOrSuccessor(name: string, archive: string): boolean {
   const [found, expected] = [parseBackupName(name), parseBackupName(archive)];

@@ -1,9 +1,10 @@
 /**
- * Backs up a group with restic. A group is a set of volumes and host paths that the same pods use, so its members must
- * be captured at the same instant.
+ * Backs up a group with restic. A group is a set of volumes and host paths that are used by the same pods, so its
+ * members must be captured at the same instant.
  *
- * Volumes that are in use are read twice: a live pass while the pods run, then a short frozen pass while they are
- * paused. Replicated volumes are instead read from a snapshot in the pool, the node's btrfs file system. See DESIGN.md.
+ * Volumes that are in use are read twice: in a live pass while the pods run, and then in a short frozen pass while the
+ * pods are paused. Replicated volumes are stored in the node's btrfs file system (the "pool"), and are read from a
+ * btrfs snapshot instead. See DESIGN.md.
  */
 
 import type { Client } from "../../../client/client.ts";
@@ -50,7 +51,7 @@ const inspectTimeoutMs = 60_000;
 interface Member {
   readonly job: StorageJob;
   readonly directory: string;
-  /** The volume's name, if it can be read from a snapshot of the pool. */
+  /** The volume's name. Set only if the volume can be read from a pool snapshot. */
   readonly poolVolume?: string | undefined;
   /** The exclude patterns that the node adds to those of the job. */
   readonly excludes?: readonly string[];
@@ -64,7 +65,10 @@ export class GroupBackup {
   readonly #run: JobRun;
   readonly #group: GroupJob;
   readonly #results: JobResult[] = [];
-  /** Every restic snapshot that was created, by ID. Snapshots that no member keeps are removed with `restic forget`. */
+  /**
+   * The consistency tag of each restic snapshot that was created, by snapshot ID. At the end, all snapshots except each
+   * member's `saved` snapshot are removed with `restic forget`.
+   */
   readonly #createdSnapshots = new Map<string, Consistency>();
   #members: Member[] = [];
   #frozenMs: number | undefined;
@@ -85,13 +89,13 @@ export class GroupBackup {
     } catch (error) {
       for (const member of this.#members) member.problem ??= describeError(error);
     }
-    // A restore or a failover may have replaced the data while it was read.
+    // Check each member again, because a restore or a failover may have replaced its data while it was being read.
     await this.#forEachOrFail(this.#members, ({ job }) => this.#checkUsableOnNode(job));
     const unneededSnapshotIds = [...this.#createdSnapshots.keys()].filter(
       (id) => !this.#members.some(({ saved }) => saved?.snapshotId === id),
     );
-    // Remove an unneeded snapshot now if it is tagged as consistent, because a restore would trust that tag if this
-    // backup were interrupted. The other unneeded snapshots are removed after the backup.
+    // An unneeded snapshot may be tagged as consistent although the capture failed. Remove such snapshots now: if this
+    // backup were interrupted, a restore would trust the tag. Other unneeded snapshots are removed after the backup.
     const wronglyTaggedIds = unneededSnapshotIds.filter((id) => this.#createdSnapshots.get(id) !== "inconsistent");
     supersededSnapshotIds.push(...unneededSnapshotIds.filter((id) => !wronglyTaggedIds.includes(id)));
     if (wronglyTaggedIds.length > 0)
@@ -148,7 +152,8 @@ export class GroupBackup {
   }
 
   /**
-   * Throws if an operation such as a restore has blocked the data (with a "hold"), or if another node now serves it.
+   * Throws if the data has a "hold", which is a lock that an operation such as a restore places on it. Also throws if
+   * the volume is replicated and can no longer be mounted on this node.
    */
   async #checkUsableOnNode(job: StorageJob): Promise<void> {
     const { client, nodeName } = this.#effects;
@@ -273,15 +278,16 @@ export class GroupBackup {
   }
 
   /**
-   * Runs `work` between the pods' pre and post commands. Post commands run even if a pre command failed or the backup
-   * was cancelled, because they release locks.
+   * Runs `work` between the pods' pre-backup and post-backup commands. The post-backup commands release locks, so they
+   * run even if a pre-backup command failed or the backup was cancelled.
    */
   async #withPreAndPostCommands<T>(pods: readonly PodSettings[], work: () => Promise<T>): Promise<T> {
     const { resticSlot, budget, postBudget, signal, problems } = this.#run;
     const podsAwaitingPost: PodSettings[] = [];
     const runPreCommands = async () => {
       for (const pod of pods) {
-        // A post command must not run if its pre command was never tried.
+        // If the time budget is used up, the pod's pre-backup command is never started, so skip its post-backup command
+        // too.
         const budgetProblem = pod.commands.pre === undefined ? undefined : budget.whyExhausted();
         if (budgetProblem === undefined) podsAwaitingPost.push(pod);
         if (pod.commands.pre !== undefined) await runCommand(this.#effects, pod, "pre", budget, signal);
@@ -303,8 +309,8 @@ export class GroupBackup {
   }
 
   /**
-   * Stores `summaries` as the members' results. A member without a summary is first backed up from its pool snapshot,
-   * which was taken at the same instant.
+   * Records each member's restic summary as its result. A member that was captured in a pool snapshot has no summary
+   * yet, so restic reads that snapshot first.
    */
   #finishMembers(summaries: ReadonlyMap<Member, BackupSummary>, consistency: Consistency): Promise<void> {
     return this.#forEachOrFail(this.#members, async (member) => {

@@ -26,8 +26,8 @@ export type InspectedPath =
   | { readonly skipped: string };
 
 /**
- * Resolves the job's path and decides whether to back it up. `to` is the backup's destination. Throws BackupError if
- * the data is missing.
+ * Resolves the job's path and decides whether to back it up. `destinationUrl` is the directory or S3 URL that the
+ * backup is written to. Throws BackupError if the data is missing.
  */
 export async function inspectHostPath(
   effects: PathEffects,
@@ -43,7 +43,7 @@ export async function inspectHostPath(
   const destination = to.startsWith("/") ? await files.resolve(to) : to;
   if (isWithin(path, dataDir)) return { skipped: `${subject} in Wherry's data directory` };
   if (isWithin(path, dockerRoot)) return { skipped: `${subject} in Docker's root directory` };
-  // Skip only the destination itself and its repositories. Other paths below a destination such as /srv may hold
+  // Skip only the destination itself and its restic repositories. Other paths below a destination such as /srv may hold
   // workload data.
   if (path === destination || path.startsWith(`${destination}/wherry-volumes-`))
     return { skipped: `${subject} the backup's destination` };

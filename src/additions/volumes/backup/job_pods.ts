@@ -1,6 +1,6 @@
 /**
- * Finds the pods that can write to the volume or host path of a backup job. The node does this itself, because pods can
- * be replaced during a backup.
+ * Determines whether a pod can write to the volume or host path of a backup job. This is checked on the node while the
+ * backup runs, because pods may have been replaced since the job was planned.
  */
 
 import type { Pod } from "../../../kinds/core/pod.ts";
@@ -14,6 +14,8 @@ import type { StorageJob } from "./operations.ts";
 export function usesStorage(pod: Observed<Pod>, job: StorageJob): boolean {
   const workload = workloadOfPod(pod);
   const { namespace, claims, service } = workload;
+  // A volume that was created for an image's VOLUME instruction is not listed in the pod spec, so it is matched by its
+  // Compose service (`job.service`).
   if (job.kind === "volume")
     return (
       claims.some((name) => `${namespace}/${name}` === job.claim) ||

@@ -1,7 +1,7 @@
 /**
- * Each volume, host path, dump and image has a backup status, whose `lastGood` field names its last successful backup.
- * This module reads and clears that field. `wherry status` shows it, so it must not name a backup that no longer
- * exists.
+ * Each volume, host path, database dump and image has a backup status, whose `lastGood` field names its last successful
+ * backup. This module reads that field, and clears it when the backup is gone, so that `wherry status` never shows a
+ * backup that no longer exists.
  */
 
 import type { Client } from "../../../client/client.ts";
@@ -25,7 +25,7 @@ function ignoreNotFound(error: unknown): undefined {
 const lastGoodBackupAt = (to: string, status: VolumeBackupStatus | undefined): string | undefined =>
   status?.lastGood !== undefined && isSameDestination(status.lastGood.to, to) ? status.lastGood.backup : undefined;
 
-/** Returns the names of the backups at the destination `to` that are recorded as a last good backup. */
+/** Returns the backup name from every `lastGood` field that refers to `destination`. */
 export async function lastGoodBackups(client: Client, to: string): Promise<string[]> {
   const { items: volumes } = await client.listAll(persistentVolumeKind);
   const nonVolumeStatuses = parseItemStatuses(
@@ -36,7 +36,7 @@ export async function lastGoodBackups(client: Client, to: string): Promise<strin
   );
 }
 
-/** Clears each `lastGood` that refers to a backup at the destination `to` for which `isGone` returns true. */
+/** Clears each `lastGood` field that refers to `destination`, if `isGone` returns true for its backup. */
 export async function dropLastGood(client: Client, to: string, isGone: (backup: string) => boolean): Promise<void> {
   const isStale = (status: VolumeBackupStatus | undefined) => {
     const backup = lastGoodBackupAt(to, status);

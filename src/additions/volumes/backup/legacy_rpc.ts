@@ -1,7 +1,8 @@
 /**
- * Compatibility with the "backup" node RPC of earlier Wherry releases, used while a cluster is being upgraded. A
- * request in that legacy format lists only volumes and images. The node itself decides which volumes to capture
- * together, and runs the dump commands of all its pods.
+ * Supports the "backup" RPC of older Wherry releases, which is needed while a cluster is being upgraded. A request in
+ * that legacy format lists only volumes and images. The node itself decides which volumes to capture together, and runs
+ * the database dump commands of all its pods. The current format instead has one job per "item": a volume, host path,
+ * dump or image.
  */
 import { z } from "zod";
 import { describeError } from "../../../env/log.ts";
@@ -39,6 +40,7 @@ const LegacyResult = z.object({
   claim: z.string().optional(),
   saved: z.object({ bytes: z.number(), addedBytes: z.number(), consistency: Consistency.optional() }).optional(),
   problem: z.string().optional(),
+  // How long the volume's pods were paused.
   frozenMs: z.number().optional(),
 });
 export type LegacyResult = z.infer<typeof LegacyResult>;
@@ -89,7 +91,7 @@ export function jobsOfLegacyRequest({ volumes, images }: LegacyRequest, pods: re
   };
 }
 
-/** Runs the jobs on a node that has an earlier release, and returns a result for every job. */
+/** Runs the jobs on a node that runs an older Wherry release, and returns a result for every job. */
 export async function saveOnLegacyNode(
   caller: NodeCaller,
   node: string,

@@ -1,6 +1,6 @@
 /**
- * Runs after each scheduled backup: checks the integrity of a part of the restic repository that holds the volume data,
- * then deletes the expired backups. An "archive" is the file with a backup's API objects.
+ * Runs after each scheduled backup. It checks the integrity of one part of the restic repository, and then deletes the
+ * expired backups. The repository holds the volume data, and each backup's "archive" file holds its API objects.
  */
 
 import { abortAfter, rfc3339 } from "../../../env/clock.ts";
@@ -31,13 +31,16 @@ import { labelSnapshots } from "./tags.ts";
  */
 const checkPartCount = 7;
 /**
- * The minimum time between integrity checks. It is less than a day, so that a daily backup still gets its check if it
- * finishes earlier than on the day before.
+ * The minimum time between integrity checks. It is less than 24 hours, so that the check is not skipped if a daily
+ * backup finishes a little earlier than the day before.
  */
 const checkIntervalMs = 20 * 3_600_000;
 const preflightTimeoutMs = 60_000;
 
-/** The time (`checked`) and part number of the last successful integrity check, and the error of a failed check. */
+/**
+ * The state of the integrity check. `checked` and `checkedPart` are the time and part number of the last successful
+ * check. `checkProblem` is the error, if the latest check failed.
+ */
 export type CheckState = Pick<BackupState, "checked" | "checkedPart" | "checkProblem">;
 
 export interface MaintenanceOptions {
@@ -46,8 +49,8 @@ export interface MaintenanceOptions {
   readonly target: Omit<Repository, "password">;
   readonly retention: Omit<PruneOptions, "neededBackups">;
   /**
-   * The state of the integrity check after the previous backup. Undefined turns the check off, which is the case if the
-   * schedule saves no volumes and no check has failed.
+   * The state of the integrity check after the previous backup. If undefined, no check runs. The caller passes
+   * undefined if the schedule saves no volumes and no earlier check has failed.
    */
   readonly previousCheck: CheckState | undefined;
 }
@@ -79,7 +82,8 @@ export async function maintainDestination(
   const problems: string[] = [];
   const recordProblem = (error: unknown) => void problems.push(describeError(error));
   let check: CheckState = { ...previousCheck };
-  // `unadoptedCount` counts the backups of earlier schedules, which this schedule may not delete.
+  // `unadoptedCount` is the number of backups from earlier schedules. This schedule may delete them only after the user
+  // runs `wherry backup adopt`.
   let [unadoptedCount, kept] = [0, [] as KeptBackup[]];
   try {
     const password = await findPassword(cluster.client);
@@ -112,8 +116,8 @@ export async function maintainDestination(
     if (remainingFiles.has(retention.latestBackup)) {
       await dropLastGood(cluster.client, target.to, (backup) => !remainingFiles.has(backup));
       const isExpired = (backup: string) => !remainingFiles.has(backup) && isManaged(backup, retention);
-      // `restic prune` rewrites data, so it runs only after the daily integrity check. For a schedule without that
-      // check, it runs whenever a snapshot is forgotten.
+      // `restic prune` rewrites data, so it runs only after the daily integrity check. If the check is turned off,
+      // `restic prune` runs whenever a snapshot is removed.
       const pruneMode = shouldCheck ? "always" : previousCheck === undefined ? "if-changed" : "never";
       const { released = [] } = retention.schedule;
       if (intactRepository !== undefined)
@@ -145,8 +149,8 @@ async function openRepository(
   for (const { name: node } of nodes.map(({ metadata }) => metadata)) {
     const timeout = abortAfter(clock, preflightTimeoutMs);
     try {
-      // Check that the node sees the latest archive. A different directory at the same path could hold an older
-      // repository with the same name.
+      // Check that the node sees the latest archive. Otherwise the node may have a different directory at the
+      // destination's path, with an outdated copy of the repository.
       const file = to.startsWith("/") ? `${to}/${latestBackup}` : undefined;
       const limits = { signal: AbortSignal.any([signal, timeout.signal]) };
       const { hasFile } = await caller.call(node, preflightOperation, { images: [], file }, limits);
@@ -206,7 +210,7 @@ async function readContents(
 }
 
 interface ForgetOptions {
-  /** Whether the archive with this name belongs to the schedule and has been deleted. */
+  /** Whether the backup belongs to this schedule and its archive has been deleted. */
   isExpired(backup: string): boolean;
   /** Backups that the user allowed to be deleted, even if they hold the last copy of some data. */
   readonly released: readonly string[];
@@ -215,8 +219,8 @@ interface ForgetOptions {
 }
 
 /**
- * Runs `restic forget` on the snapshots of expired backups. Returns the expired backups that still have a snapshot,
- * because that snapshot is the last copy of its data.
+ * Runs `restic forget` on the snapshots of expired backups. A snapshot is kept if it is the last copy of its data.
+ * Returns the backups that such snapshots belong to.
  */
 async function forgetExpiredSnapshots(
   { caller }: VolumeCluster,

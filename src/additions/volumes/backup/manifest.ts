@@ -1,7 +1,7 @@
 /**
- * A backup's manifest lists the items (volumes, host paths, dumps and images) that the backup should contain, and which
- * of them it does contain. It is written last, next to the archive of API objects. It is encrypted with the restic
- * repository's password, which is available to both the cluster and anyone who has the backup's key.
+ * A backup's manifest lists the items (volumes, host paths, database dumps and images) that the backup should contain,
+ * and whether each item was saved. The manifest is written last, next to the archive of API objects. It is encrypted
+ * with the restic repository's password, so both the cluster and anyone with the backup's key can read it.
  */
 import { createCipheriv, createDecipheriv, createHmac } from "node:crypto";
 import { z } from "zod";
@@ -18,7 +18,7 @@ const ManifestItem = z.object({
   kind: z.enum(itemKinds),
   title: z.string(),
   namespace: z.string().optional(),
-  /** The ID shared by the items that the same pods use, which must be restored together. */
+  /** The ID of the item's group. Items that are used by the same pods form a group, and must be restored together. */
   group: z.string(),
   node: z.string().optional(),
   /** The PersistentVolume's name. */
@@ -35,7 +35,7 @@ const ManifestItem = z.object({
   /**
    * Why the item has no snapshot, or no consistent snapshot. The causes are:
    * - "excluded": the user excluded the item.
-   * - "on-request": the item is saved only if the user opts in, and the user has not.
+   * - "on-request": saving the item is opt-in, and the user has not opted in.
    * - "system": the item is a system directory, socket or device.
    * - "unsupported": Wherry cannot read this kind of storage, such as NFS.
    * - "deleted": the item was deleted during the backup.
@@ -54,9 +54,9 @@ export const DataManifest = z.object({
   version: z.literal(1),
   /** The archive's file name. */
   backup: z.string(),
-  /** The UID of the namespace kube-system, as in the archive. */
+  /** The UID of the kube-system namespace, which identifies the cluster. The archive records the same UID. */
   clusterUid: z.string(),
-  /** RFC 3339. */
+  /** The creation time, in RFC 3339 format. */
   created: z.string(),
   items: z.array(ManifestItem),
 });

@@ -139,8 +139,8 @@ export class NodeBackup {
       (label) => tagsOf(label).filter((tag) => !/^(item|group)=/.test(tag)),
     );
     await this.forget({ repository, snapshots: superseded }, signal).catch(() => {
-      // Ignore the failure: a restore prefers the consistent snapshot, and retention later removes the inconsistent
-      // snapshot.
+      // Ignore the failure, because leftover snapshots do no harm. A restore prefers a consistent snapshot to a
+      // superseded snapshot, and the retention policy removes the leftovers later.
     });
     return [
       ...results.flatMap(convert),
@@ -173,7 +173,8 @@ export class NodeBackup {
   /** Finds the parent snapshot for each volume, path, dump and image. Creates the repository if there is none. */
   async #findParents(repository: ResticRepository, { backup, repository: { to } }: SaveRequest) {
     const { disk, nodeName } = this.#effects;
-    // Check for the archive again, because the disk may have been unmounted since the preflight check.
+    // Check that this node sees the backup's archive file in the destination directory. The disk may have been
+    // unmounted since the preflight check.
     if (to.startsWith("/") && !(await disk.exists(`${to}/${backup}`)))
       throw new BackupError(describeUnsharedDirectory(nodeName, to));
     // Detect a missing repository from this command's error. A separate check would take half a second, because each
@@ -183,8 +184,8 @@ export class NodeBackup {
       await repository.init();
       return [];
     });
-    // Prefer the newest consistent snapshot as the parent, because another backup may be about to forget an
-    // inconsistent snapshot.
+    // Prefer the newest consistent snapshot as the parent. An inconsistent snapshot is often temporary, and a
+    // concurrent backup may be about to remove it.
     const candidates = labelSnapshots(found).sort((a, b) => Number(isConsistent(a)) - Number(isConsistent(b)));
     return new Map(candidates.map(({ id, label }) => [itemKeyOf(label), id]));
   }
@@ -192,12 +193,13 @@ export class NodeBackup {
   /**
    * Runs the jobs of each namespace in sequence. The namespaces take turns to run restic.
    *
-   * Groups are saved before the streamed jobs (dumps and images), for two reasons:
+   * Volume groups are saved before dumps and images, which are streamed to restic. There are two reasons:
    * - A dump occupies restic for as long as its command runs.
-   * - A stream cannot be retried after a stale repository lock, so it must run `restic unlock` first. That step is
-   *   skipped if a group was already saved.
+   * - A stream cannot be replayed if restic finds a stale lock, so `restic unlock` must run first. Once a group has
+   *   been saved, there is no stale lock, and that extra command is skipped.
    *
-   * Streamed jobs do not wait for the groups of another namespace whose backup commands are slow.
+   * As an exception, if a namespace's backup commands are slow, the images and the dumps of other namespaces do not
+   * wait for its groups.
    */
   async #saveAll(request: SaveRequest, run: NodeRun, onFinished: (results: JobResult[]) => void): Promise<void> {
     const effects = this.#effects;
@@ -217,7 +219,8 @@ export class NodeBackup {
       const saveGroups = async () => {
         for (const group of groups.filter((one) => one.namespace === namespace))
           await runJob(async (jobRun) => {
-            // A concurrent backup may hold the namespace's lock while it runs a slow backup command in a pod.
+            // Treat the wait for the namespace's lock like a wait for a pod's command, because a concurrent backup may
+            // hold the lock while it runs a slow command.
             const unlock = await jobRun.resticSlot.waitForCommand(lock.acquire(run.signal));
             return new GroupBackup(effects, jobRun, group).save().finally(unlock);
           });

@@ -21,6 +21,7 @@ export interface NodeRun {
   readonly supersededSnapshotIds: string[];
   /** Failures that do not belong to a specific volume, dump or image. */
   readonly problems: string[];
+  /** Converts a snapshot's metadata (`label`) to restic tags. */
   tagsOf(label: SnapshotLabel): string[];
   report(progress: TransferReport): void;
 }
@@ -32,14 +33,15 @@ export interface JobRun extends NodeRun {
   /** The time budget for the pods' pre-backup and dump commands. */
   readonly budget: CommandBudget;
   /**
-   * A separate time budget for post-backup commands. They release locks, so they must run even if `budget` is used up.
+   * A separate time budget for post-backup commands. These commands release database locks, so they must run even if
+   * `budget` is used up.
    */
   readonly postBudget: CommandBudget;
 }
 
 /**
- * Removes snapshots that are tagged as consistent but turned out not to be. They are removed immediately, because the
- * backup may be interrupted before its final cleanup.
+ * Removes snapshots that were wrongly tagged as consistent. They are removed immediately, because the backup may be
+ * interrupted before its final cleanup. If the removal fails, the final cleanup tries again.
  */
 export async function discardSnapshots(
   { repository, supersededSnapshotIds }: NodeRun,

@@ -14,7 +14,7 @@ export type LocalImage = z.infer<typeof LocalImage>;
 
 const PreflightRequest = z.object({
   images: z.array(z.string()),
-  /** A path that the node should check for existence. The result is `hasFile`. */
+  /** If set, the node checks whether this path exists, and reports the result in `hasFile`. */
   file: z.string().optional(),
 });
 const PreflightResult = z.object({
@@ -55,8 +55,8 @@ export const VolumeJob = z.object({
   /** The volume's directory on the node. Absent for a replicated volume. */
   path: z.string().optional(),
   /**
-   * The Compose service that uses the volume. Set only for volumes created for an image's VOLUME instruction, because
-   * pod specs do not list those.
+   * The Compose service that uses the volume. It is set only if the volume was created for an image's VOLUME
+   * instruction. Pod specs do not list such volumes, so the node finds their pods through the service.
    */
   service: z.object({ namespace: z.string(), project: z.string(), service: z.string() }).optional(),
 });
@@ -90,7 +90,7 @@ export type Jobs = z.infer<typeof Jobs>;
 
 const SaveRequest = Jobs.extend({
   repository: Repository,
-  /** The archive's file name. */
+  /** The backup's name, which is the file name of its archive of API objects. */
   backup: z.string(),
   commandLimitMs: z.int().positive().optional(),
   dumpLimitBytes: z.int().positive().optional(),
@@ -132,7 +132,9 @@ export const TransferReport = z.object({
 });
 export type TransferReport = z.infer<typeof TransferReport>;
 
-/** A progress message. The first message has no results, and signals that the repository exists. */
+/**
+ * A progress message. The first message has an empty `finished` list, and signals that the restic repository exists.
+ */
 const SaveProgress = z.union([z.object({ finished: z.array(JobResult) }), TransferReport]);
 export type SaveProgress = z.infer<typeof SaveProgress>;
 
@@ -156,14 +158,16 @@ export const forgetOperation: Operation<ForgetRequest, null> = {
 
 const MaintenanceRequest = z.object({
   repository: Repository,
-  /** If set, the repository is verified first, by reading part number `part` of `parts` of its data. */
+  /**
+   * If set, the repository is verified first. Its data is divided into `parts` parts, and part number `part` is read.
+   */
   check: z.object({ part: z.int().min(1), parts: z.int().min(1).max(256) }).optional(),
   /**
-   * The backups whose snapshots are removed with `restic forget`, except each volume's, path's and dump's last good
-   * one.
+   * The names of the backups whose snapshots are removed with `restic forget`. The last good snapshot of each volume,
+   * path and dump is kept.
    */
   forget: z.array(z.string()),
-  /** The backups in `forget` that the user allowed to be deleted, even if they have an item's last good snapshot. */
+  /** The backups in `forget` that the user has released for deletion. Even their last good snapshots are removed. */
   released: z.array(z.string()).optional(),
   prune: z.boolean(),
 });
@@ -176,7 +180,7 @@ export const maintenanceOperation: Operation<MaintenanceRequest, { forgotten: nu
   result: z.object({ forgotten: z.number() }),
 };
 
-/** Lists the backups that have snapshots in the repository. Only leaders that run older Wherry releases call it. */
+/** Lists the backups that have snapshots in the repository. This RPC is called only by older Wherry releases. */
 export const backupNamesOperation: Operation<{ repository: Repository }, string[]> = {
   name: "backup-names",
   allowed: "admins",

@@ -1,6 +1,6 @@
 /**
  * The outcome of each item (volume, host path, dump or image) in a backup. Items that must be restored together form a
- * group, which counts as saved only if all of its members are.
+ * group, which counts as saved only if every member was saved.
  */
 import type { Item } from "../../inventory/item.ts";
 import type { ManifestItem } from "./manifest.ts";
@@ -9,7 +9,10 @@ import type { JobResult } from "./operations.ts";
 /** Why an item has no snapshot, or no consistent snapshot. */
 export type UnsavedReason = NonNullable<ManifestItem["gap"]>;
 
-/** An item's result. The item has a good backup if `saved` is set and `gap` is not. */
+/**
+ * An item's outcome combines the item with the result from its node. The item has a good backup if `saved` is set and
+ * `gap` is undefined.
+ */
 export interface Outcome extends Pick<JobResult, "saved" | "frozenMs"> {
   readonly item: Item;
   /** Why the item has no good snapshot. The field has the same name in the backup's stored manifest. */
@@ -25,7 +28,7 @@ export const hasFailed = ({ gap }: Outcome): boolean => gap?.cause === "failed";
 export const unsavedOutcome = (item: Item, gap: UnsavedReason): Outcome => ({ item, gap, excludes: item.excludes });
 
 export function outcomeOf(item: Item, { saved, problem, skipped, frozenMs, excludes = [] }: JobResult): Outcome {
-  // A node skips only paths that are not workload data, such as system directories. Their stored cause is "system".
+  // A node skips a path only if it holds no workload data, such as a system directory. The cause is therefore "system".
   if (skipped !== undefined) return unsavedOutcome(item, { cause: "system", reason: skipped });
   const isGood = saved !== undefined && saved.consistency !== "inconsistent" && problem === undefined;
   const gap = isGood ? undefined : ({ cause: "failed", reason: problem ?? "its node gave no reason" } as const);
@@ -33,8 +36,8 @@ export function outcomeOf(item: Item, { saved, problem, skipped, frozenMs, exclu
 }
 
 /**
- * Marks all members of a group as failed if any member failed, because a partial group is useless, like a database's
- * files without its log.
+ * Marks all members of a group as failed if any member failed, because a partial group is useless. For example, a
+ * database's data volume cannot be restored without the volume that holds its write-ahead log.
  */
 export function propagateGroupFailure(members: readonly Outcome[]): Outcome[] {
   const failed = members.find(hasFailed);

@@ -13,8 +13,8 @@ import type { UnsavedReason } from "./outcome.ts";
 /** The administrator's options, from `backup now` or from the schedule. */
 export interface BackupSettings {
   /**
-   * Whether to back up bind mounts. Absent in a schedule from an older Wherry release, in which case they are not
-   * backed up.
+   * Whether to back up bind mounts. A schedule from an older Wherry release lacks this field, and does not back them
+   * up.
    */
   readonly bindMounts?: boolean | undefined;
   readonly commandLimitMs?: number | undefined;
@@ -26,8 +26,8 @@ export function plannedUnsavedReason(
   { kind, coverage }: Item,
   { bindMounts }: BackupSettings,
 ): UnsavedReason | undefined {
-  // `coverage` says whether backups include the item. "invalid" means that they should, but that a problem such as a
-  // bad annotation prevents it.
+  // `coverage.action` says how backups treat the item. "invalid" means that the item should be saved, but a problem
+  // such as a bad annotation prevents that.
   if (coverage.action !== "save" && coverage.action !== "invalid")
     return { cause: coverage.action, reason: coverage.reason };
   if (kind === "bind-mount" && bindMounts === false) return { cause: "excluded", reason: "--no-bind-mounts is set" };
@@ -40,7 +40,10 @@ export function plannedUnsavedReason(
   return coverage.action === "invalid" ? { cause: "failed", reason: coverage.reason } : undefined;
 }
 
-/** Builds the jobs for `items`, which must all be on one node. */
+/**
+ * Builds the jobs for `items`, which must all be on one node. Volumes and paths that are used by the same pods form a
+ * group, and are saved together.
+ */
 export function jobsOf(items: readonly Item[], statuses: ItemStatuses): Jobs {
   const storage = items.filter(({ kind }) => kind !== "dump" && kind !== "image");
   return {
@@ -66,6 +69,7 @@ function storageJob(item: Item, statuses: ItemStatuses): StorageJob {
   const hadData = (backupStatusOfItem(item, statuses)?.lastGood?.bytes ?? 0) > 0;
   if (volume === undefined) return { ...common, kind: "path", namespace, path: path ?? "", mustHaveFiles: hadData };
   const { metadata, spec } = volume;
+  // Set if the volume was created for a VOLUME instruction in the image of a Compose service.
   const image = imageVolumeOf(volume);
   return {
     ...common,

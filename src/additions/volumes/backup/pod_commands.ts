@@ -48,7 +48,8 @@ export async function* commandOutput(
         if (from === "stdout") yield bytes;
         else stderr = (stderr + Buffer.from(bytes).toString()).slice(-maxStderrChars);
     } catch (error) {
-      // If closing the stream caused the error, the reason for closing it is reported instead.
+      // If `stop` closed the stream, throw its reason (a timeout or a cancellation) instead of the resulting read
+      // error.
       await Promise.race([stopped.promise, Promise.reject(error)]);
     }
     const code = await Promise.race([stopped.promise, stream.exitCode]);

@@ -1,6 +1,6 @@
 /**
- * Parses the pod annotations that control how the pod's volumes are backed up, including the commands to run before and
- * after the backup, and a command that prints a database dump.
+ * Parses the pod annotations that control how the pod's volumes are backed up. They can specify three commands: "pre"
+ * runs before the backup, "post" runs after it, and "dump" prints a database dump.
  */
 import { z } from "zod";
 import type { Pod } from "../../../kinds/core/pod.ts";

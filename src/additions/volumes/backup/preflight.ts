@@ -32,7 +32,7 @@ export interface CheckedNode {
   /** The node's response, if it responded. */
   readonly response?: PreflightResult | undefined;
   readonly nodeProblem?: NodeProblem | undefined;
-  /** Why the node's images are unknown. */
+  /** The error, if the node could not report its images. */
   readonly imageProblem?: string | undefined;
 }
 
@@ -43,12 +43,13 @@ export async function checkNode(options: PreflightOptions, name: string, images:
   const { clock, signal, nodeWaitMs = 0 } = options;
   for (const deadlineMs = clock.monotonicMs() + nodeWaitMs; ; await sleep(clock, 5000, signal)) {
     const withImages = await requestPreflight(options, name, images);
-    // Return on success, or if the node needs setup. Other failures may be temporary.
+    // Return if the check succeeded, or if the node needs setup, which a retry cannot fix. Other failures are retried.
     if (withImages.nodeProblem?.needsSetup !== false) return withImages;
     // Retry without images. On a node with an older Wherry release, one bad image fails the whole request, which must
     // not prevent the volumes from being saved.
     const withoutImages = images.length === 0 ? withImages : await requestPreflight(options, name, []);
     if (withoutImages.nodeProblem?.needsSetup === false && clock.monotonicMs() < deadlineMs) continue;
+    // If the node responds now, the first failure may have been temporary, so request the images once more.
     const retried = withoutImages.response === undefined ? withImages : await requestPreflight(options, name, images);
     return retried.response === undefined
       ? { ...withoutImages, imageProblem: withImages.nodeProblem.problem }
@@ -57,8 +58,8 @@ export async function checkNode(options: PreflightOptions, name: string, images:
 }
 
 /**
- * Checks that each node can see the destination directory, and returns the problems by node name. The nodes look for a
- * temporary probe file, because the backup's archive is written only after this check.
+ * Checks that each node can see the destination directory, and returns the problems by node name. The backup has not
+ * written anything there yet, so this function writes a temporary probe file for the nodes to find.
  */
 export async function checkSharedDirectory(options: PreflightOptions, nodes: readonly string[], directory: string) {
   const { destination, random } = options;
@@ -104,7 +105,7 @@ async function requestPreflight(
     const problem = timeout.signal.aborted
       ? `node ${name} did not respond within ${preflightTimeoutMs / 1000}s`
       : describeError(error);
-    // An older Wherry release does not have this API route.
+    // 501 and 404 mean that the node runs an older Wherry release without this RPC, so the user must upgrade it.
     const needsSetup = error instanceof StatusError && (error.code === 501 || error.code === 404);
     return { name, nodeProblem: { problem, needsSetup } };
   } finally {

@@ -25,6 +25,7 @@ import { type Repository, repositoryName } from "./repository.ts";
 import { type BackupPlan, type BackupProgress, VolumeBackup } from "./volume_backup.ts";
 
 export interface VolumeBackupOptions extends PreflightOptions {
+  /** The location and credentials that nodes use to open the restic repository in the backup destination. */
   readonly target: Omit<Repository, "password">;
   readonly encryption: Encryption;
   readonly settings: BackupSettings;
@@ -53,7 +54,8 @@ export async function prepareVolumeBackup(options: VolumeBackupOptions): Promise
   const input = await readInventoryInput(client);
   const statuses = await readItemStatuses(client);
   const toSave = (items: readonly Item[]) => items.filter((item) => plannedUnsavedReason(item, settings) === undefined);
-  // These ConfigMaps list the releases of each deployed application. Their images are saved too, for rollbacks.
+  // These ConfigMaps hold the release history of each application that Wherry has deployed. The images of those
+  // releases are saved too, so that an application can still be rolled back after a restore.
   const deploymentRecords = await client.listAll(configMapKind, { labelSelector: recordLabel });
   const images = [...new Set([...imagesInUse(input), ...deploymentRecords.items.flatMap(builtImagesOfReleases)])];
   const nodes = await checkNodes(options, toSave(takeInventory(input)), images);
@@ -61,8 +63,8 @@ export async function prepareVolumeBackup(options: VolumeBackupOptions): Promise
   const nodeProblems = new Map(nodes.flatMap(({ name, nodeProblem }) => (nodeProblem ? [[name, nodeProblem]] : [])));
   const canSave = toSave(items).some(({ node = "" }) => !nodeProblems.has(node));
   const password = canSave ? await ensurePassword(client, random) : await findPassword(client);
-  // If the destination has data from earlier backups, write a manifest even if nothing can be saved, to record what is
-  // missing.
+  // If the destination already has a restic repository, write a manifest even if nothing can be saved now. The manifest
+  // then records which items are missing.
   const hasVolumeData =
     password !== undefined && (canSave || (await hasRepository(destination, repositoryName(password))));
   const isSetUp = nodes.length === 0 || nodes.some(({ nodeProblem }) => nodeProblem?.needsSetup !== true);
@@ -140,7 +142,7 @@ async function checkNodes(options: VolumeBackupOptions, items: readonly Item[], 
 }
 
 function localImagesOf(nodes: readonly CheckedNode[], inUse: readonly string[], statuses: ItemStatuses) {
-  // Sort the nodes that can run restic first, so that one of them saves an image that several nodes have.
+  // If several nodes have an image, the first node in this list saves it. So put the nodes without problems first.
   const localImages: LocalImageOnNode[] = nodes
     .toSorted((a, b) => Number(a.nodeProblem !== undefined) - Number(b.nodeProblem !== undefined))
     .flatMap(({ name: node, response }) => (response?.localImages ?? []).map((image) => ({ ...image, node })));
@@ -148,8 +150,8 @@ function localImagesOf(nodes: readonly CheckedNode[], inUse: readonly string[], 
     ({ response, nodeProblem }) => response === undefined && nodeProblem?.needsSetup === false,
   );
   if (unreachableNode === undefined) return localImages;
-  // A node is down. If an image was backed up before and no other node has it, attribute it to that node, so that its
-  // backup is reported as failed.
+  // The unreachable node cannot report its images. If a previously saved image is still in use but no other node has
+  // it, assume that it is on the unreachable node. The image is then reported as failed instead of silently omitted.
   const unlocatedTags = new Set(inUse.flatMap((image) => normalizedTag(image) ?? []));
   for (const { image } of localImages) unlocatedTags.delete(normalizedTag(image) ?? "");
   const previouslySavedImages = Object.keys(statuses).flatMap((id) => /^image\/([^#]+)$/.exec(id)?.[1] ?? []);

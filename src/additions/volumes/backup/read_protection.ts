@@ -1,4 +1,7 @@
-/** Reads the additional objects that `wherry doctor` and alerts need in order to report data that is not backed up. */
+/**
+ * Reads the workloads, namespaces and backup statuses. `wherry doctor` and the alerts use them to find data that is not
+ * backed up.
+ */
 import type { Client } from "../../../client/client.ts";
 import { daemonSetKind } from "../../../kinds/apps/daemon_set.ts";
 import { deploymentKind } from "../../../kinds/apps/deployment.ts";
@@ -10,8 +13,8 @@ import type { Kind, KubeObject } from "../../../kinds/kind.ts";
 import { type BackupObjects, itemStatusObject, parseItemStatuses } from "../../inventory/backup_status.ts";
 
 /**
- * Reads the objects that `alreadyRead` lacks. If a read fails, for example for lack of permission, its field is
- * undefined.
+ * Reads the objects that are not in `alreadyRead`. If a read fails, for example because RBAC forbids it, the
+ * corresponding field of the result is undefined.
  */
 export async function readBackupObjects(client: Client, alreadyRead: BackupObjects = {}): Promise<BackupObjects> {
   const ignoreError = () => undefined;

@@ -1,6 +1,7 @@
 /**
- * Records the backup result of each item (volume, host path, dump or image) in the cluster, where `status`, `doctor`,
- * alerts and the web console read it.
+ * Stores the backup status of each item (volume, host path, database dump or image). A volume's status is an annotation
+ * on its PersistentVolume, and all other items share one ConfigMap. `wherry status`, `wherry doctor`, alerts and the
+ * web console read these statuses.
  */
 import type { Client } from "../../../client/client.ts";
 import { configMapKind } from "../../../kinds/core/config_map.ts";
@@ -20,12 +21,10 @@ import {
 } from "../../wherry_api/storage/volume_backup.ts";
 import type { Outcome } from "./outcome.ts";
 
-/** The backup that the results belong to. */
+/** The name, time and destination of the backup that is being recorded. */
 export type Attempt = Omit<NonNullable<VolumeBackupStatus["lastGood"]>, "bytes">;
 
-/**
- * The maximum length of a stored error message. The results of all items share one ConfigMap, whose size is limited.
- */
+/** The maximum length of a stored error message, so that the shared ConfigMap stays within its size limit. */
 const maxProblemChars = 600;
 
 function ignoreNotFound(error: unknown): undefined {
@@ -38,8 +37,8 @@ export async function readItemStatuses(client: Client): Promise<ItemStatuses> {
 }
 
 /**
- * Returns the result to record, or undefined if there is none, for example because of --no-bind-mounts. `gap` is the
- * reason why the item has no good snapshot.
+ * Converts an item's outcome to the `lastAttempt.result` value of its status. Returns undefined if nothing should be
+ * recorded, as for an item that --no-bind-mounts left out. `gap` is the reason why the item has no good snapshot.
  */
 function resultOf({ item, saved, gap }: Outcome): VolumeBackupStatus["lastAttempt"]["result"] | undefined {
   if (gap === undefined) return "good";
@@ -78,7 +77,7 @@ export async function recordOutcomes(client: Client, outcomes: readonly Outcome[
   });
 }
 
-/** Removes the results of these items, which no longer exist. */
+/** Removes the statuses of items that no longer exist. */
 export async function dropItemStatuses(client: Client, ids: readonly string[]): Promise<void> {
   if (ids.length === 0) return;
   await updateItemStatuses(client, (statuses) =>

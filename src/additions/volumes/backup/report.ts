@@ -1,4 +1,6 @@
-/** The result of a volume backup, and the text that describes it in the CLI, the console and the schedule's state. */
+/**
+ * Defines the report of a volume backup, and formats it for the CLI, the web console and the backup schedule's status.
+ */
 
 import { formatBytes } from "../../../lib/byte_size.ts";
 import { humanDuration } from "../../../lib/duration.ts";
@@ -99,8 +101,8 @@ export function summariseProblems(report: VolumeBackupReport): string | undefine
 }
 
 /**
- * Lists the failures. Items that were not saved at all come first, because they are the root cause: such a failure also
- * fails the other volumes of the same pods.
+ * Lists the failures, starting with the items that have no snapshot at all. Those are usually the root cause: if one of
+ * a pod's volumes is not saved, its other volumes are marked as failed too.
  */
 function failuresOf({ items, problems }: VolumeBackupReport): string[] {
   const failed = items.filter(hasFailed).sort((a, b) => Number(a.saved !== undefined) - Number(b.saved !== undefined));

@@ -1,5 +1,5 @@
 /**
- * Where volume data is stored, and how it is unlocked. A destination contains:
+ * Locates the restic repository for volume data, and stores its password. A backup destination contains:
  *
  *     wherry-TIME.tar.gz.age           the cluster's objects (backup format 1)
  *     wherry-TIME.restic-key           the repository's password, encrypted with the same key as that archive
@@ -28,8 +28,8 @@ export type Repository = z.infer<typeof Repository>;
 export const defaultMemoryLimitBytes = 512 * 1024 * 1024;
 
 /**
- * Returns the repository's directory name. It is derived from the random password, so a cluster that lost its password
- * starts a new repository.
+ * Returns the repository's directory name, which is derived from the password. If a cluster loses its password and
+ * generates a new password, it therefore starts a new repository.
  */
 export function repositoryName(password: string): string {
   return `wherry-volumes-${createHash("sha256").update(password).digest("hex").slice(0, 8)}`;

@@ -36,8 +36,8 @@ export interface ResticRepository {
   /** The entry at `path`, relative to the volume's root ("" is the root), followed by its direct children. */
   ls(snapshot: Snapshot, path: string): Promise<SnapshotEntry[]>;
   /**
-   * Streams the content of an image or database dump snapshot, or of the file `path` in a volume snapshot. Throws if
-   * the content is incomplete.
+   * Streams one file from a snapshot. For a volume, `path` selects the file. Omit `path` for an image or a database
+   * dump, whose snapshot has only one file. Throws if the content is incomplete.
    */
   dump(snapshot: Snapshot, path?: string): AsyncIterable<Uint8Array>;
   /** The space that `restore` needs for a snapshot's files. The holes of sparse files do not count. */
@@ -54,7 +54,10 @@ export interface ResticRepository {
   forget(snapshotIds: readonly string[]): Promise<void>;
   /** Deletes the data that no snapshot uses. */
   prune(): Promise<void>;
-  /** Checks the repository's structure, and reads one of `parts` equal parts of its data. `part` starts at 1. */
+  /**
+   * Checks the repository's structure and a subset of its data. The data is divided into `parts` equal parts, and part
+   * number `part` (starting at 1) is read.
+   */
   check(subset: { readonly part: number; readonly parts: number }): Promise<void>;
 }
 
@@ -64,7 +67,9 @@ export interface Snapshot {
   readonly time: string;
   /** The snapshot's tags, which `tags.ts` parses. */
   readonly tags: readonly string[];
-  /** The name of the only entry at the top of the snapshot: the volume's directory, or the file of a stream. */
+  /**
+   * The name of the snapshot's only top-level entry: the volume's directory, or the file name given to `backUpStream`.
+   */
   readonly root: string;
 }
 
@@ -95,7 +100,7 @@ export interface BackupOptions {
   readonly parentId?: string | undefined;
   /** restic exclude patterns. A pattern that starts with "/" is anchored to the backed-up directory. */
   readonly excludes?: readonly string[];
-  /** Stops this command only. */
+  /** Aborts only this command, unlike the signal given to `Restic.open`. */
   readonly signal?: AbortSignal;
   readonly onProgress?: (progress: TransferProgress) => void;
 }
@@ -106,7 +111,7 @@ export interface BackupSummary {
   readonly totalBytes: number;
   /** New data, before compression. */
   readonly addedBytes: number;
-  /** The first read error, if the snapshot lacks files that could not be read. */
+  /** The first read error. Set if some files could not be read and are therefore missing from the snapshot. */
   readonly unreadable?: string | undefined;
 }
 

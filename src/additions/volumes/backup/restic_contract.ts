@@ -1,4 +1,7 @@
-/** The tests that the real and the simulated restic both pass. They share one repository, and run in order. */
+/**
+ * Contract tests that both the real and the simulated restic must pass. The tests share one repository, and run in
+ * order.
+ */
 import { expect, test } from "bun:test";
 import type { Restic, Snapshot } from "./restic.ts";
 

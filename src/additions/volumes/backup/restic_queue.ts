@@ -47,9 +47,9 @@ export class Mutex {
 }
 
 /**
- * How long a job keeps its restic lock while it waits for a pod's backup command. Most commands finish within this
- * time, so restic can start right after them. This matters because a command may leave a database locked until restic
- * is done.
+ * How long a job keeps its restic lock while it waits for a pod's backup command. A pre-backup command may lock a
+ * database until restic has finished, so the job should not have to queue again afterwards. Most commands finish within
+ * this time.
  */
 const commandGraceMs = 15_000;
 
@@ -59,7 +59,10 @@ export interface ResticLocks {
   readonly slowDump: Mutex;
 }
 
-/** One backup job's permission to run restic. The job releases it while waiting for a pod's slow command. */
+/**
+ * One backup job's permission to run restic. The job gives up this permission while it waits for a slow command in a
+ * pod.
+ */
 export class ResticSlot {
   readonly #locks: ResticLocks;
   readonly #onSlow: () => void;
@@ -101,8 +104,8 @@ export class ResticSlot {
   }
 
   /**
-   * Awaits a dump stream. If it is slow, switches to the slow-dump lock as soon as that is free, so that the next job
-   * can start.
+   * Awaits a database dump. If the dump is slow, the job takes the `slowDump` lock as soon as it is free. The job then
+   * releases the `main` lock, so that the next job can start.
    */
   async waitForStream<T>(streaming: Promise<T>): Promise<T> {
     const streamFinished = new AbortController();
@@ -114,7 +117,7 @@ export class ResticSlot {
           this.#release = release;
         },
         () => {
-          // The dump finished first.
+          // The dump finished before the `slowDump` lock became free.
         },
       );
     });

@@ -12,6 +12,7 @@ import { type SnapshotLabel, tagsOf } from "./tags.ts";
 setDefaultTimeout(simulationTimeoutMs);
 
 const owner = ownerOf("uid", "1", "schedule");
+/** The IDs of the items that each backup saves. The two PVCs form a group, which must be restored together. */
 const items = ["claim/shop/data", "claim/shop/wal", "bind-mount/shop/p/srv", "dump/shop/deployment/db", "image/app:1"];
 const [dataClaim = "", walClaim = "", , dump = "", image = ""] = items;
 const keepLast = (last: number): RetentionPolicy => ({ last, daily: 0, weekly: 0, monthly: 0 });
@@ -21,7 +22,13 @@ type Outcome = "good" | "inconsistent" | "failed" | "excluded" | "absent";
 /** The conditions of one nightly backup. */
 interface Night {
   readonly outcomes?: Readonly<Record<string, Outcome>>;
-  /** "earlier" is a backup from an older Wherry release, which has no manifest and no `item` tags. */
+  /**
+   * What the backup writes besides its archive of API objects:
+   * - "complete": restic snapshots, a key file with the restic password, and a manifest that lists the items.
+   * - "earlier": the format of older Wherry releases, which has no manifest and no `item` tags.
+   * - "interrupted": everything except the manifest.
+   * - "objects-only": nothing.
+   */
   readonly format?: "complete" | "earlier" | "interrupted" | "objects-only";
   /** True if the restic snapshots cannot be listed that night. */
   readonly isUnlisted?: boolean;
@@ -35,6 +42,7 @@ class SimulatedDestination {
   /** How many times the PVCs have been re-created. */
   generation = 0;
   imagesInUse = ["app:1"];
+  /** The backups that the user has released for deletion, even if they hold an item's last good copy. */
   released: string[] = [];
   nowMs = Date.parse("2026-01-01T03:00Z");
   kept: ReturnType<typeof backupsKeptBeyondPolicy> = [];
@@ -86,6 +94,7 @@ class SimulatedDestination {
       const volume = `pv-${name}-${this.generation}`;
       const claimFields = kind === "claim" ? { volume, claim: { name, uid: `uid-${volume}` } } : {};
       const record = { id, kind: "claim" as const, title: id, group, excludes: [], ...claimFields };
+      // A manifest entry's `gap` is the reason why the item has no good snapshot.
       if (outcome === "excluded" || outcome === "failed") return [{ ...record, gap: { cause: outcome, reason: "" } }];
       const consistency = outcome === "good" ? "frozen" : "inconsistent";
       const common = { backup, node: "n1", ...(format === "earlier" ? {} : { item: id, group }) };
@@ -120,7 +129,8 @@ test.each(Array.from({ length: 16 }, (_, seed) => seed))(
     const outcomes: Record<string, Outcome> = {};
     const oldFormatNights = randomBelow(10);
     for (let night = 0; night < 40; night++) {
-      // An outcome persists for several nights, like an outage. Only directories can be inconsistent.
+      // An outcome persists for several nights, like an outage. A dump or an image cannot be inconsistent, so it fails
+      // instead.
       const item = items[randomBelow(12)];
       const choices = ["good", "good", "failed", "failed", "inconsistent", "excluded", "absent"] as const;
       const nextOutcome = choices[randomBelow(seed % 2 === 0 ? 5 : 7)] ?? "good";

@@ -2,8 +2,10 @@
  * Decides which scheduled backups to keep. DESIGN.md states the rules.
  *
  * A backup consists of an archive file with the API objects, and a restic snapshot of each item (a volume, host path,
- * dump or image). Items that must be restored together form a group. A "released" backup is one that the user has
- * allowed to be deleted, even if it has the last copy of an item.
+ * dump or image). Items that must be restored together form a group. In each backup, an item is "good", "flawed" (its
+ * snapshot is inconsistent or incomplete) or "failed" (it has no snapshot).
+ *
+ * The user can "release" a backup. A released backup may be deleted even if it has the last copy of an item.
  */
 
 import { normalizedTag } from "../../../node/images/exchange.ts";
@@ -35,7 +37,7 @@ interface Backup {
   readonly hasKeyFile: boolean;
   readonly hasManifest: boolean;
   readonly entries: readonly BackupEntry[];
-  /** The entries, indexed by every key that `keyFunctions` gives them. */
+  /** The entries by key. Each entry is stored under all three of its keys (see `keyFunctions`). */
   readonly byKey: ReadonlyMap<string, BackupEntry>;
 }
 
@@ -55,7 +57,8 @@ interface Series {
 }
 
 /**
- * The ways to identify an item across backups: by its ID alone, with its PersistentVolume, and with its claim's UID.
+ * The three ways to identify an item across backups: by its ID, by its ID and PersistentVolume name, and by its ID and
+ * claim UID.
  */
 const keyFunctions: readonly ((entry: BackupEntry) => string)[] = [
   ({ item }) => item,
@@ -130,8 +133,8 @@ function readBackups(names: readonly string[], contents: DestinationContents): B
   const images = new Set(contents.imagesInUse.map((image) => normalizedTag(image) ?? image));
   const newestManifest = names.map((name) => contents.manifests.get(name)).find((manifest) => manifest !== undefined);
   const currentClaimUids = new Set(newestManifest?.items.map(({ claim }) => claim?.uid));
-  // Protect only the images and ephemeral volumes that are still in use. Each rollout replaces them, so protecting old
-  // ones would keep every backup.
+  // Images and ephemeral volumes are a reason to keep a backup only while they are in use. Each rollout replaces them,
+  // so otherwise no backup would ever expire.
   const isProtected = ({ item, isEphemeral, claimUid }: BackupEntry) => {
     if (isEphemeral === true) return currentClaimUids.has(claimUid);
     const image = /^image\/([^#]+)/.exec(item)?.[1];
@@ -153,12 +156,14 @@ function readBackups(names: readonly string[], contents: DestinationContents): B
 }
 
 /**
- * Returns all series in the backups. Single items come before groups, and item IDs before specific claims and volumes,
- * so that a kept backup gets the simplest reason.
+ * Returns all series in the backups. The first series that needs a backup supplies the reason for keeping it, so the
+ * simplest series come first. Series keyed by item ID precede those of a specific claim or volume, and single items
+ * precede groups.
  */
 function seriesOf(backups: readonly Backup[]): Series[] {
   const series = new Map<string, Series>();
   const items = backups.flatMap(({ entries }) => entries.map((entry) => [entry]));
+  // An entry without a group gets a unique key (`{}`), so it forms a group by itself.
   const groups = backups.flatMap(({ entries }) => [...Map.groupBy(entries, ({ group }) => group ?? {}).values()]);
   for (const [keyFunctionIndex, keyOf] of keyFunctions.entries())
     for (const members of [...items, ...groups]) {
@@ -189,8 +194,9 @@ function stateIn({ byKey }: Backup, { keys }: Series): BackupEntry["state"] | un
 }
 
 /**
- * Returns the good backups of the series that the policy retains. Failed backups do not use up the policy's counts.
- * Backups taken after the item was deleted do, so that the backups of a deleted PVC expire normally.
+ * Applies the retention policy to the good backups of the series, and returns the retained names. For example, "keep 7"
+ * keeps seven good backups, however many failed in between. Backups taken after the item was deleted also count towards
+ * the seven, so that the backups of a deleted PVC expire normally.
  */
 function retainedGoodBackups(series: Series, backups: readonly Backup[], policy: RetentionPolicy): string[] {
   const lastAttemptIndex = backups.findIndex((backup) => stateIn(backup, series) !== undefined);
@@ -204,9 +210,7 @@ function retainedGoodBackups(series: Series, backups: readonly Backup[], policy:
   return good.slice(1).flatMap(({ name }) => (retained.has(name) ? [name] : []));
 }
 
-/**
- * Returns the backups that hold the last copies of the series, which `whyKeep` (inventory/gate.ts) forbids deleting.
- */
+/** Returns the additional backups that must be kept because they contain the last copy of the series' data. */
 function lastCopiesOf(
   series: Series,
   backups: readonly Backup[],
@@ -241,13 +245,14 @@ type Copy = DataCopy & { readonly backup: Backup };
 function copiesOf(series: Series, backups: readonly Backup[]): Copy[] {
   return backups.flatMap((backup) => {
     const state = stateIn(backup, series);
+    // `timeMs` is used only to order the copies, so `recency` can stand in for a timestamp.
     return state === "good" || state === "flawed" ? [{ backup, timeMs: backup.recency, isGood: state === "good" }] : [];
   });
 }
 
 /**
- * Whether `whyKeep` forbids deleting `target`. A backup without a key file (the encrypted restic password) does not
- * count as a replacement for a backup that has one.
+ * Whether `target` must be kept because none of the `remaining` copies can replace it. If the target's backup has a key
+ * file (the encrypted restic password), the replacement must have a key file too.
  */
 function isNeeded(target: Copy, remaining: readonly Copy[], isReleased: boolean): boolean {
   const usable = remaining.filter(({ backup }) => backup.hasKeyFile || !target.backup.hasKeyFile);
@@ -269,9 +274,12 @@ function whyContentsUnknown({ name, hasKeyFile }: Backup, { files, manifests, sn
 }
 
 /**
- * Returns the IDs of the snapshots of the `expired` backups that are safe to forget. The last good copy of each item is
- * checked again here, because a user or an older Wherry release may have deleted an archive that was still needed.
- * `snapshots` must be sorted oldest first.
+ * Returns the IDs of the snapshots that can be deleted along with the `expired` backups. `snapshots` must be sorted
+ * oldest first.
+ *
+ * The last good snapshot of an item is kept unless it is of an image or its backup is released.
+ * `backupsKeptBeyondPolicy` normally keeps such a backup from expiring, but a user or an older Wherry release may have
+ * deleted its archive anyway.
  */
 export function expiredSnapshots(
   snapshots: readonly Snapshot[],

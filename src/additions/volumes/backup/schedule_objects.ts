@@ -80,7 +80,7 @@ export async function plannedSettings(
 }
 
 export interface ScheduleActions {
-  /** Backups that may be deleted even though they hold the last copy of some data. */
+  /** The names of backups that may now be deleted, even if they contain the last copy of some data. */
   readonly release?: readonly string[] | undefined;
   /** Confirms that backups missing from the destination were removed on purpose. */
   readonly acceptMissing?: boolean | undefined;
@@ -93,8 +93,8 @@ export interface ScheduleActions {
 const maxReleased = 1000;
 
 /**
- * Replaces `oldSchedule`. The new schedule continues to prune the old one's backups. The leader then starts a backup at
- * once.
+ * Replaces `oldSchedule`, which makes the leader start a backup at once. The new schedule inherits the old schedule's
+ * ID, so the existing backups continue to be pruned.
  */
 export async function setSchedule(
   { client, clock, random }: { readonly client: Client; readonly clock: Clock; readonly random: Random },
@@ -110,9 +110,10 @@ export async function setSchedule(
     ...settings,
     version: 1,
     id: oldSchedule === undefined ? uuid(random) : scheduleIdOf(oldSchedule),
-    // The backups of earlier schedules that the user has allowed this schedule to prune.
+    // Backups that other schedules wrote. The user has allowed this schedule to prune them (`wherry backup adopt`).
     adopted: sameDestinationSchedule?.adopted,
     released: released.length === 0 ? undefined : released,
+    // The time at which the schedule was last set.
     set: setAt,
   };
   if (oldSchedule !== undefined) await saveToHistory(client, oldSchedule);
@@ -135,6 +136,8 @@ export async function removeSchedule(client: Client): Promise<void> {
 
 /** Copies the schedule's settings and state into the destination's record, which outlives the schedule. */
 async function saveToHistory(client: Client, schedule: BackupSchedule): Promise<void> {
+  // `to` is the backup destination. `volumes` has the volume backup settings, which move to `pausedVolumes` while
+  // volume backups are off.
   const { to, volumes, pausedVolumes } = schedule;
   const archive = await lastArchive(client, to);
   const settings = {

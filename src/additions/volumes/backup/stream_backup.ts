@@ -25,8 +25,8 @@ export interface StreamEffects extends CommandEffects {
 
 const defaultDumpLimitBytes = 1024 ** 4;
 /**
- * How much of a dump to buffer before starting restic, so that a command that hangs at the start does not occupy
- * restic.
+ * How much of a dump to buffer before starting restic. The node limits the number of restic processes, so a dump
+ * command that hangs early would otherwise block other jobs.
  */
 const headBytes = 1024 * 1024;
 
@@ -42,11 +42,15 @@ export async function saveImage({ nodeName: node, runtime }: StreamEffects, run:
 
 export interface DumpOptions {
   readonly limitBytes: number | undefined;
-  /** The pods that are already assigned to a dump job. If `saveDump` picks a replacement pod, it adds that pod. */
+  /**
+   * The names of the pods that are already assigned to a dump job. `saveDump` adds the pod that it uses to this set.
+   */
   readonly assignedPods: Set<string>;
 }
 
 export async function saveDump(effects: StreamEffects, run: JobRun, job: DumpJob, options: DumpOptions) {
+  // `resticSlot` is a lock that limits the node's restic processes. `budget` limits the total run time of the pods'
+  // commands.
   const { resticSlot, budget, backup } = run;
   const { item } = job;
   const stop = abortedWith(run.signal);
@@ -60,6 +64,8 @@ export async function saveDump(effects: StreamEffects, run: JobRun, job: DumpJob
       throw new BackupError(
         `the dump command of pod ${pod.name} printed nothing: make it write the dump to standard output, and check every command of a pipeline`,
       );
+    // Acquire the slot again, because `waitForCommand` releases it if the command is slow. This wait does not count
+    // against the time budget.
     await budget.waitWithoutCharging(resticSlot.acquire());
     const content = (async function* () {
       yield head;
@@ -75,8 +81,8 @@ export async function saveDump(effects: StreamEffects, run: JobRun, job: DumpJob
 }
 
 /**
- * Finds the pod to dump, or else another pod of its workload. The pod may have been replaced while the volumes were
- * saved, which can take hours.
+ * Returns the job's pod or, if that pod is gone, another pod of the same workload. Pods can be replaced before a dump
+ * starts, because the volumes are saved first, which can take hours.
  */
 function findPod(pods: readonly Observed<Pod>[], job: DumpJob, assignedPods: Set<string>): Observed<Pod> {
   const candidates = pods.filter((pod) => pod.metadata.namespace === job.namespace && hasDumpCommand(pod));

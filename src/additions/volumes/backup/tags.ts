@@ -13,7 +13,7 @@ export const Consistency = z.enum(["snapshot", "frozen", "unused", "inconsistent
 export type Consistency = z.infer<typeof Consistency>;
 
 const commonFields = {
-  /** The file name of the archive with the cluster's objects. */
+  /** The name of the backup, which is also the file name of its archive of API objects. */
   backup: z.string(),
   node: z.string(),
   /** The stable ID of the volume, path, dump or image. Absent in snapshots from older Wherry releases. */
@@ -33,7 +33,7 @@ export const SnapshotLabel = z.discriminatedUnion("kind", [
     /** The ID of the set of volumes that were captured together. Absent in snapshots from older Wherry releases. */
     group: z.string().optional(),
   }),
-  /** A bind mount or host path: a directory, or a single file. Earlier releases ignore these snapshots. */
+  /** A bind mount or host path: a directory, or a single file. Older Wherry releases ignore these snapshots. */
   z.object({
     kind: z.literal("path"),
     ...commonFields,
@@ -56,7 +56,9 @@ export type LabelledSnapshot = Snapshot & { readonly label: SnapshotLabel };
 /** The tag on every snapshot that Wherry creates. Change its version if the meaning of the other tags changes. */
 export const formatTag = "wherry=1";
 
-/** The values of these keys are percent-encoded, because they may contain commas, at which restic splits a tag. */
+/**
+ * The values of these keys are percent-encoded. They may contain commas, and restic treats a comma as a tag separator.
+ */
 const encodedKeys = ["item", "group", "path"];
 const encode = (text: string): string => text.replace(/[%,\s]/g, encodeURIComponent);
 const decode = (text: string): string =>

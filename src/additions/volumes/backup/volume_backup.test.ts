@@ -1,7 +1,9 @@
 /**
- * Tests the backup coordinator together with the nodes, over the real RPC layer, with fake restic and Docker. Volumes
- * that the same pods use form a "group", and are read twice: while the pods run ("inconsistent"), and while they are
- * paused ("frozen").
+ * Tests the backup coordinator together with the nodes, over the real RPC layer, with fake restic and Docker.
+ *
+ * Volumes that the same pods use form a "group". restic reads them in two passes: while the pods run ("inconsistent"),
+ * and while they are paused ("frozen"). In the results, an item's `gap` is the reason why it has no good snapshot. The
+ * "archive" is the backup's file of API objects.
  */
 import { expect, test } from "bun:test";
 import { Client } from "../../../client/client.ts";
@@ -85,7 +87,7 @@ class TestCluster {
   readonly clock = new ManualClock();
   readonly client = new Client(new FakeApi(this.clock, this.random));
   readonly nodes = new FakeNodes(this.clock);
-  /** Commands, freezes and restic's passes, in order. */
+  /** A log of the pod commands, freezes and restic passes, in order. */
   readonly steps: string[] = [];
   readonly containers: ObservedContainer[] = [];
   readonly pods: Observed<Pod>[] = [];
@@ -122,6 +124,8 @@ class TestCluster {
         imageStatus: async (name) =>
           name.length > 255 ? Promise.reject(new Error("invalid reference format")) : undefined,
         saveImage: failIfCalled,
+        // The command's text selects its behaviour: "silent" prints nothing, "large" prints 2 MiB, "hang" never
+        // finishes, and "false" exits with 1.
         exec: async (_, { command }) => {
           steps.push(`run ${command.at(-1)}`);
           const closed = Promise.withResolvers<void>();
@@ -225,8 +229,8 @@ class TestCluster {
   }
 
   /**
-   * Adds a running pod. A source that starts with "/" is a host path, and any other source is a PVC name. Each is
-   * mounted at /mnt/INDEX.
+   * Adds a running pod that mounts each of `sources` at /mnt/INDEX. A source is a host path if it starts with "/", and
+   * a PVC name otherwise. `settings` become `wherry.io/backup-*` annotations.
    */
   async addPod(sources: readonly string[], settings: Record<string, string> = {}, options: PodOptions = {}) {
     const { namespace = "shop", node = "n1", isCompose = false, image = "db", phase = "Running" } = options;
@@ -552,7 +556,7 @@ for (const node of ["n1", "n2"])
       `"${text}" as a ${command} command on ${node} delays no other namespace, and is stopped`,
       async (cluster) => {
         cluster.startNode("n2");
-        // This namespace comes first in the inventory.
+        // The name "early" sorts before "shop", so the hanging commands start first.
         await cluster.client.create(namespaceKind, { metadata: { name: "early" } });
         for (const name of ["one", "two"]) {
           await cluster.addVolume(name, { namespace: "early", node });

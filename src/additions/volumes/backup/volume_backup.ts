@@ -43,6 +43,7 @@ export type BackupProgress = TransferReport | { readonly finished: Outcome };
 
 export interface BackupPlan {
   readonly items: readonly Item[];
+  /** The results of earlier backups, by item ID. */
   readonly statuses: ItemStatuses;
   /** The IDs in `statuses` whose items no longer exist. */
   readonly deletedItemIds: readonly string[];
@@ -58,7 +59,9 @@ export interface BackupPlan {
 }
 
 interface Options extends VolumeCluster {
+  /** The location of the restic repository, which the nodes write to. */
   readonly target: Omit<Repository, "password">;
+  /** File access to the same backup location, for writing the manifest and the key file. */
   readonly destination: Destination;
   readonly encryption: Encryption;
   readonly settings: BackupSettings;
@@ -77,7 +80,8 @@ export class VolumeBackup {
   readonly #problems: string[];
   readonly #warnings: string[];
   /**
-   * The IDs of snapshots that are no longer needed, such as one of a running pod that a consistent snapshot replaced.
+   * The IDs of snapshots that are no longer needed. For example, a snapshot taken while the pods ran is superseded by
+   * the consistent snapshot taken afterwards.
    */
   readonly #supersededSnapshots: string[] = [];
   /** Makes the groups finish one at a time, because they all write their results to the same ConfigMap. */
@@ -119,8 +123,8 @@ export class VolumeBackup {
   }
 
   /**
-   * Records the outcome of an item that is left out, or whose node cannot save it. Returns true in those cases, and
-   * false if a node still has to save the item.
+   * If the item is excluded or its node cannot run the backup, records that outcome and returns true. Returns false if
+   * the item still has to be saved.
    */
   #recordIfSkipped(item: Item): boolean {
     const { nodeProblems, isSetUp } = this.#plan;
@@ -140,8 +144,8 @@ export class VolumeBackup {
     const { destination, encryption, settings } = this.#options;
     const { backup } = this.#attempt;
     try {
-      // Write the key file (the encrypted restic password) first, so that every snapshot can be opened with the
-      // backup's key.
+      // Write the key file before any snapshot. It contains the encrypted restic password, which a restore needs to
+      // read the snapshots.
       await writeKeyFile(destination, backup, repository.password, encryption);
     } catch (error) {
       this.#errorHandlerFor("write the key file")(error);
@@ -160,7 +164,8 @@ export class VolumeBackup {
       await opened.promise;
     }
     const supportsSaveOperation = await Promise.all(running);
-    // Run nodes with an older Wherry release one at a time, because they sometimes lock the whole repository.
+    // Nodes with an older Wherry release save their items one node at a time, because they sometimes lock the whole
+    // repository.
     for (const { node, items, request } of requests.filter((_, index) => !supportsSaveOperation[index]))
       await this.#saveOnLegacyNode(node, items, request);
   }
@@ -234,7 +239,7 @@ export class VolumeBackup {
     for (const finished of members) onProgress?.({ finished });
   }
 
-  /** Marks items that failed because they no longer exist as deleted instead of failed. */
+  /** Changes an item's outcome from "failed" to "deleted" if the item no longer exists. */
   async #reclassifyDeleted(members: readonly Outcome[]): Promise<readonly Outcome[]> {
     const mayBeDeleted = (member: Outcome) =>
       hasFailed(member) && member.item.kind !== "image" && member.needsSetup === undefined;

@@ -1,7 +1,8 @@
 /**
- * Tests fencing on the node that holds a replicated volume. The node renews a 15 s lease by reading the volume's
- * replica record. If the lease expires, a separate "guard" process freezes the pods, so that a standby can take over. A
- * volume is "armed" while this protection is on, and its "epoch" increases whenever it changes nodes.
+ * Tests fencing on the "holder", the node that serves a replicated volume. The node renews a 15 s lease by reading the
+ * volume's replica record (an annotation of the PersistentVolume). If the lease expires, a separate "guard" process
+ * freezes the pods, so that a standby node can take over. A volume is "armed" while this protection is on. Its "epoch"
+ * increases whenever it moves to another node.
  */
 import { expect, test } from "bun:test";
 import { Client } from "../../../client/client.ts";
@@ -111,7 +112,7 @@ async function setUpHolder(sim: Simulation, parameters: Record<string, string> =
 
 type HolderFixture = Awaited<ReturnType<typeof setUpHolder>>;
 
-/** Starts with a running pod on an armed volume. */
+/** Defines a test that starts with a running pod on an armed volume. */
 function testWithArmedVolume(
   name: string,
   body: (fixture: HolderFixture, node: Awaited<ReturnType<HolderFixture["start"]>>) => Promise<void>,

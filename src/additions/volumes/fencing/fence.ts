@@ -55,8 +55,8 @@ interface HeldVolume {
 }
 
 /**
- * The API request timeout. It is short enough that a read, a write and the guard's confirmation together take less than
- * one lease period.
+ * The API request timeout. One renewal pass reads the record, waits for the guard and writes the record. The timeout is
+ * short enough for all three steps to fit in one lease period.
  */
 const requestTimeoutMs = 4000;
 const retryGuardMs = 60_000;
@@ -87,7 +87,10 @@ export class Fence {
     this.#options = options;
   }
 
-  /** Takes over the orders that a previous Wherry process gave the guard. Call it before the kubelet starts. */
+  /**
+   * Restores the leases from the orders that a previous Wherry process sent to the guard. Call this before the kubelet
+   * starts.
+   */
   async recover(): Promise<void> {
     const orders = await this.#options.guard.readInheritedOrders();
     if (orders === undefined) return;
@@ -105,12 +108,18 @@ export class Fence {
     this.#mayRenew = mayRenew;
   }
 
-  /** While `mayArm` returns false for a volume, it is not armed. A volume that is armed already stays so. */
+  /**
+   * Prevents a volume from being armed while `mayArm` returns false for it. This does not disarm an already armed
+   * volume.
+   */
   armOnlyIf(mayArm: (volumeName: string) => boolean): void {
     this.#mayArm = mayArm;
   }
 
-  /** Call it with every added, changed or deleted PersistentVolume. The volume may come from a cache. */
+  /**
+   * Tracks which volumes this node holds. Call this for every added, changed or deleted PersistentVolume. An object
+   * from an informer cache is sufficient.
+   */
   observe(volume: Observed<PersistentVolume>, isDeleted = false): void {
     const { name } = volume.metadata;
     const isFenced = !isDeleted && replicationParameters(volume).failoverAfterMs !== undefined;
@@ -122,7 +131,10 @@ export class Fence {
     }
   }
 
-  /** Runs until `signal` is aborted. It sets no timers while the node holds no volume with `failoverAfter`. */
+  /**
+   * Renews the leases until `signal` is aborted. While this node holds no volume with automatic failover
+   * (`failoverAfter`), the loop waits without polling.
+   */
   async run(signal: AbortSignal): Promise<void> {
     const { clock } = this.#options;
     signal.addEventListener("abort", () => this.#wake.abort(), { once: true });
@@ -141,7 +153,8 @@ export class Fence {
   async disarm(): Promise<void> {
     this.#isStopping = true;
     await this.#requestPass();
-    // Try once more, because the write may have conflicted with a write by the replication controller.
+    // If the guard is still running, try once more. The write that disarms a volume may have conflicted with a write by
+    // the replication controller.
     if (this.#orders !== undefined) await this.#requestPass();
     if (this.#orders !== undefined)
       this.#options.log.warn("cannot disarm automatic failover; its pods freeze until this node has a lease again");
@@ -207,7 +220,10 @@ export class Fence {
     return this.#cachedHeldVolumeNames.size + this.#leases.size === 0 && this.#orders === undefined;
   }
 
-  /** Schedules a pass that renews all leases, and waits for it. The pass starts after this call. Never throws. */
+  /**
+   * Schedules a pass that renews all leases, and waits for it to finish. If a pass is already running, a new pass
+   * follows it. Never throws.
+   */
   #requestPass(): Promise<void> {
     this.#nextPass ??= this.#currentPass.then(() => {
       this.#nextPass = undefined;
@@ -222,7 +238,8 @@ export class Fence {
   async #runPass(): Promise<void> {
     if (this.#isIdle()) return;
     const { pods } = this.#options;
-    // Leases are renewed even if Docker does not respond, but no volume is armed until its pods are known.
+    // Ignore a failure, so that leases are renewed even if Docker does not respond. `#shouldArm` arms no further volume
+    // until the existing pods have been discovered.
     await this.#withTimeout(pods.discoverExisting()).catch(() => undefined);
     const names = new Set([...this.#cachedHeldVolumeNames, ...this.#leases.keys(), ...pods.volumeNames()]);
     const heldVolumes = (await Promise.all([...names].map((name) => this.#renewLease(name)))).filter(
@@ -236,6 +253,7 @@ export class Fence {
     const volumesInUse = pods.volumeNames();
     for (const name of names) {
       const { epoch, mayBeArmed } = this.#leases.get(name) ?? noLease;
+      // The epoch is "lost" if this node is not the holder, and undefined if the record has not been read yet.
       const isLeaseObsolete = epoch === "lost" || (epoch === undefined && !mayBeArmed);
       if (!isLeaseObsolete || volumesInUse.has(name)) continue;
       this.#leases.delete(name);
@@ -337,8 +355,8 @@ export class Fence {
   }
 
   /**
-   * Stops the pods whose volume has moved to another node, and then stops tracking them. This also covers unarmed
-   * volumes, whose pods the guard does not kill.
+   * Stops the pods whose volume has moved to another node, and then stops tracking them. The guard kills such pods too,
+   * but only if their volume is armed.
    */
   #stopPodsOfMovedVolumes(): void {
     const { pods, runtime, log } = this.#options;

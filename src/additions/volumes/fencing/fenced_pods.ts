@@ -1,19 +1,24 @@
 /**
- * Tracks the pods on this node that use a replicated volume with automatic failover (`failoverAfter`) and may still
- * have processes, including pods that were deleted from the API. The "guard" is the process that freezes these pods if
- * the node loses its lease. A volume's "epoch" increases whenever it changes nodes.
+ * Tracks this node's pods that use a replicated volume with automatic failover (`failoverAfter`). A pod is tracked as
+ * long as it may have running processes, even after it is deleted from the API.
+ *
+ * The "guard" is the process that freezes these pods if the node loses its lease on a volume. A volume's "epoch"
+ * increases whenever the volume moves to another node.
  */
 import type { ContainerRuntime } from "../../../node/container/runtime.ts";
 import type { Guard } from "./guard.ts";
 import { type Epochs, parseEpochs } from "./lease.ts";
 
-/** A sandbox label with the epochs of the pod's volumes when the sandbox was created, from `formatEpochs`. */
+/** The sandbox label that records each volume's epoch at sandbox creation, such as "pv-a=1,pv-b=2". */
 export const epochsLabel = "wherry.io/volume-epochs";
 
 export interface FencedPod {
   readonly uid: string;
   readonly epochs: Epochs;
-  /** The pod's running sandboxes. Empty for a pod that is known only from the guard's state. */
+  /**
+   * The pod's running sandboxes. Empty after a restart of Wherry, if the pod was restored from the guard's state and
+   * its sandboxes have not been discovered yet.
+   */
   readonly sandboxIds: Set<string>;
   /** Whether the pod has a cgroup that the guard can freeze. Assumed to be true until `checkFreezer` has run. */
   canFreeze: boolean;
@@ -70,8 +75,8 @@ export class FencedPods {
   }
 
   /**
-   * Adds a sandbox. All sandboxes of a pod share a cgroup, so the pod keeps the epochs of its first sandbox until all
-   * have stopped.
+   * Adds a sandbox to the pod. If the pod is already tracked, it keeps its original epochs and `epochs` is ignored.
+   * This is because all sandboxes of a pod share one cgroup, so they can only be fenced together.
    */
   addSandbox(uid: string, epochs: Epochs, sandboxId: string): void {
     this.getOrAdd(uid, epochs).sandboxIds.add(sandboxId);

@@ -1,7 +1,8 @@
 /**
- * Wraps the container runtime to enforce fencing: a container that uses a volume with automatic failover
- * (`failoverAfter`) starts only if this node holds the volume's lease, and a separate "guard" process can freeze the
- * pod when the lease expires.
+ * Wraps the container runtime to enforce fencing for volumes with automatic failover (`failoverAfter`). A container
+ * that uses such a volume starts only if both conditions are met:
+ * - This node holds the volume's lease.
+ * - A separate "guard" process is able to freeze the pod when that lease expires.
  */
 import type { Client } from "../../../client/client.ts";
 import type { Informer } from "../../../client/informer.ts";
@@ -34,11 +35,14 @@ export function fencedRuntime(runtime: ContainerRuntime, options: FencedRuntimeO
   const podUids = new Map<string, string>();
   const overrides: Partial<ContainerRuntime> = {
     async createPodSandbox(config) {
-      // The lookup fails if a claim is not bound yet. `createContainer` then checks again, and stops a sandbox that
-      // should have been fenced, so that the kubelet re-creates the sandbox.
+      // If the lookup fails (for example, because a claim is not bound yet), create an unfenced sandbox.
+      // `createContainer` repeats the lookup. If the pod turns out to need fencing, `createContainer` stops the
+      // sandbox, and the kubelet re-creates it.
       const volumeNames = await fencedVolumesOf(config.pod).catch(() => []);
       if (volumeNames.length === 0) return runtime.createPodSandbox(config);
       await fencedPods.discoverExisting();
+      // A volume's epoch increases whenever the volume moves to another node. Storing the epochs lets the fence detect
+      // a later move.
       const epochs = await fence.acquire(volumeNames);
       const labels = { ...config.labels, [epochsLabel]: formatEpochs(epochs) };
       // Always pass limits, even empty ones, so that the pod gets a parent cgroup that the guard can freeze.
@@ -106,7 +110,8 @@ function volumeLookup({ client, pods }: FencedRuntimeOptions): (pod: SandboxConf
     const cached = cache.get(uid);
     if (cached !== undefined) return cached;
     const pod = pods.get(namespace, name);
-    // The pod is either static (it cannot have claims) or deleted (its containers are not started).
+    // A pod that is missing from the informer cache needs no fencing. It is either a static pod, which cannot have
+    // claims, or a deleted pod, whose containers will not start.
     if (pod?.metadata.uid !== uid) return [];
     const fencedVolumeNames = new Set<string>();
     for (const { persistentVolumeClaim, ephemeral, name: volumeName } of pod.spec.volumes ?? []) {

@@ -1,6 +1,6 @@
 /**
- * The interface to the fencing guard: a separate process that outlives `wherry up`, and freezes pods once this node's
- * lease on their replicated volume expires. An "order" gives the guard one pod's deadline. See DESIGN.md.
+ * The interface to the fencing guard: a separate process that keeps running if Wherry exits. It freezes pods once this
+ * node's lease on their replicated volume expires. An "order" gives the guard one pod's deadline. See DESIGN.md.
  */
 
 /** If the guard stops feeding the watchdog, the watchdog resets the host after this time. */
@@ -22,8 +22,8 @@ export interface Guard {
   /** Milliseconds since the host booted, including the time that it was suspended. */
   nowMs(): number;
   /**
-   * Returns the orders that a previous Wherry process left since the last boot, or undefined if that process stopped
-   * the guard with `release`.
+   * Returns the orders from the previous Wherry process. Returns undefined if that process called `release`, or if the
+   * host has rebooted since.
    */
   readInheritedOrders(): Promise<readonly GuardOrder[] | undefined>;
   /** Whether the pod has a parent cgroup that the guard can freeze. Its sandbox must have started. */

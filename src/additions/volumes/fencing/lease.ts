@@ -1,8 +1,8 @@
 /**
  * The rules for a node's lease on a replicated volume. The node that holds the volume renews its lease by reading the
  * volume's replica record (an annotation of the PersistentVolume). If the lease expires, a separate guard process
- * freezes the volume's pods. This applies only to an "armed" volume, which means that automatic failover is active for
- * it. Does no I/O.
+ * freezes the volume's pods. The guard does so only while the volume is "armed" (its automatic failover is active).
+ * This module does no I/O.
  */
 import { grantsLease, type ReplicaRecord } from "../../../kinds/storage/replicated.ts";
 import type { GuardOrder } from "./guard.ts";
@@ -16,9 +16,12 @@ export interface Lease {
    * "lost" if this node does not hold the volume, and undefined until the record has been read.
    */
   readonly epoch: number | "lost" | undefined;
-  /** When the lease expires, as a time of `Guard.nowMs`. */
+  /** When the lease expires, in milliseconds since the host booted (see `Guard.nowMs`). */
   readonly expiresAtMs: number;
-  /** True if the volume is armed, or if a write that arms it may still be committed. */
+  /**
+   * True if the volume is armed. Also true after a request to arm it has failed or timed out, because that request
+   * could still take effect.
+   */
   readonly mayBeArmed: boolean;
 }
 
@@ -29,7 +32,7 @@ export interface ReplicaRecordReadResult {
   readonly record: ReplicaRecord | undefined;
   /** When the request was sent. */
   readonly requestedAtMs: number;
-  /** Whether this read may renew the lease. Ignored unless the volume may be armed. */
+  /** False prevents this read from renewing the lease. This applies only if `Lease.mayBeArmed` is true. */
   readonly mayRenew: boolean;
 }
 
@@ -49,7 +52,7 @@ export function canFailOver({ standby, failoverBlocked }: ReplicaRecord): boolea
   return standby !== undefined && failoverBlocked === undefined;
 }
 
-/** The epoch of each volume when a pod's sandbox was created, by the name of the PersistentVolume. */
+/** Maps the name of each of a pod's PersistentVolumes to the epoch that it had when the pod's sandbox was created. */
 export type Epochs = ReadonlyMap<string, number>;
 
 export function formatEpochs(epochs: Epochs): string {

@@ -23,7 +23,7 @@ export interface ExpectedPod extends Workload {
   readonly movingClaims: readonly string[];
 }
 
-/** The stages of a volume's move to the target node. A lower number arrives earlier. */
+/** The stages of a volume's move to the target node. Volumes in a lower stage arrive earlier. */
 const stages = { arrived: 0, moving: 1, notStarted: 2 };
 
 function stageOf({ holder, standby, state, requested }: ReplicaRecord, nodeName: string): number {
@@ -46,10 +46,10 @@ function willStandbyTakeOver(
 }
 
 /**
- * Returns the pods that will arrive on the node before `groupVolumes` do, in order of arrival.
+ * Returns the other pods that are expected to reach the node before `groupVolumes`, in order of arrival.
  *
- * The order depends only on the replication state that is stored on the PersistentVolumes, so all groups agree on it.
- * This prevents groups that move at the same time from counting on the same free capacity.
+ * The order depends only on the replication state in the PersistentVolumes, so it is the same for every group. Each
+ * group leaves room for the groups ahead of it, so concurrent moves never rely on the same free capacity.
  */
 export function expectedPods(
   objects: ClusterObjects,
@@ -75,7 +75,7 @@ export function expectedPods(
   });
   if (earlierVolumes.length === 0) return [];
   const claimKeys = earlierVolumes.flatMap(({ volume }) => claimKeyOf(volume) ?? []);
-  // If a pod was deleted and not yet replaced, its workload's template is used instead.
+  // `workloadsOf` also covers a pod that was deleted and not yet replaced, by using its controller's pod template.
   return workloadsOf(objects)
     .flatMap((workload) => {
       const indexOf = (claim: string) => claimKeys.indexOf(`${workload.namespace}/${claim}`);

@@ -10,6 +10,10 @@ import { whyNotPlaceable } from "./placement.ts";
 
 const memory = (amount: string, key = "requests") => ({ resources: { [key]: { memory: amount } } });
 
+/**
+ * Returns why the workloads that use the volume "data" could not run on node n2, or undefined if they could.
+ * `neighbour` is the spec of a pod that already runs on n2.
+ */
 async function whyNotOnN2({ workloads = {}, node = {}, neighbour = undefined as object | undefined, options = {} }) {
   let reason: string | undefined;
   await simulate(1, async ({ clock, random }) => {

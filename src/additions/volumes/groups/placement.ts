@@ -1,6 +1,6 @@
 /**
- * Runs the scheduler's filter plugins to check whether the workloads of a volume group (volumes that must stay on one
- * node) could run on a node if the volumes were moved there.
+ * Checks whether a volume group's workloads could run on another node after the volumes have moved there. A group is a
+ * set of volumes that must be on the same node. The check uses the scheduler's filter plugins.
  */
 import type { Client } from "../../../client/client.ts";
 import { syncedOrAborted } from "../../../client/controller.ts";
@@ -99,8 +99,9 @@ export class Placement {
       arrivingNames.push(`${workload.name} in ${workload.namespace}`);
     }
     const claims = group.items.flatMap(({ claim }) => claim?.metadata.name ?? []);
-    // An "image volume" is the Docker volume behind a VOLUME path of a Compose service's image. Such volumes move too,
-    // so skip the plugin that pins the pod to their current node.
+    // Wherry creates an "image volume" (a Docker volume) for each VOLUME instruction in a Compose service's image. One
+    // plugin pins the pod to the node that has these volumes. Skip that plugin, because the volumes move with the
+    // group.
     const hasImageVolumes = group.items.some(({ kind }) => kind === "image-volume");
     const filterPlugins = this.#plugins.filter(({ name }) => !hasImageVolumes || name !== "ComposeImageVolumes");
     // Retry the workloads that do not fit after placing the others, because one workload may have a pod affinity to
@@ -112,6 +113,7 @@ export class Placement {
         const reason =
           nodeNameConflict(workload, nodeName) ?? filterFailureReason(pod, target, otherNodes, filterPlugins);
         if (reason !== undefined) failed.push({ workload, reason });
+        // An idle workload, such as a Deployment that is scaled to zero, takes up no capacity.
         else if (!workload.isIdle) target = withPod(target, pod);
       }
       const [first] = failed;
@@ -124,8 +126,8 @@ export class Placement {
   }
 
   /**
-   * Builds the workload's next pod for the scheduler's filters. It omits `movingClaims`, which move with the pod, and
-   * the claims that are not bound yet.
+   * Builds the pod that the workload would create after the move, as input for the scheduler's filters. The pod omits
+   * `movingClaims` and unbound claims, so that they do not restrict the choice of node.
    */
   #podFor({ namespace, name, labels, annotations, spec, pod }: Workload, movingClaims: readonly string[]): ObservedPod {
     const podName = pod?.metadata.name ?? name.slice(name.indexOf("/") + 1);

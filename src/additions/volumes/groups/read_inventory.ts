@@ -18,7 +18,7 @@ import type { InventoryInput } from "../../inventory/inventory.ts";
  */
 export async function readInventoryInput(client: Pick<Client, "listAll">, namespace?: string): Promise<InventoryInput> {
   const scope = namespace === undefined ? {} : { namespace };
-  // List volumes before claims, so that the claim of every listed bound volume is also listed.
+  // List the volumes before the claims. Otherwise the result could include a newly bound volume without its claim.
   const { items: volumes } = await client.listAll(persistentVolumeKind);
   const [claims, pods, deployments, statefulSets, daemonSets, cronJobs, namespaces] = await Promise.all([
     client.listAll(persistentVolumeClaimKind, scope),

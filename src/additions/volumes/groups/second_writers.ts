@@ -12,7 +12,10 @@ import { readInventoryInput } from "./read_inventory.ts";
 /** The workloads that a restore or an undelete would re-create. */
 export interface WorkloadsToRestore {
   readonly namespace: string;
-  /** The namespace's objects in the backup or in the trash. */
+  /**
+   * The namespace's objects, as saved in the backup or in the trash (where Wherry keeps deleted objects for `wherry
+   * undelete`).
+   */
   readonly savedObjects: InventoryInput;
   /** Whether `other`, a workload in another namespace, was already writing to the data when the objects were saved. */
   wasSharing(other: Writer, live: InventoryInput): boolean;
@@ -21,7 +24,7 @@ export interface WorkloadsToRestore {
 /** A workload, paired with one PVC or host path that it writes to. */
 export interface Writer {
   readonly workload: Workload;
-  /** The data that the workload writes to: "the claim shop/data", or a path on the host. */
+  /** The storage that the workload writes to: either a description such as "the claim shop/data", or a host path. */
   readonly data: string;
   /** The node that has the host path, if it is known. */
   readonly node?: string | undefined;
@@ -30,8 +33,8 @@ export interface Writer {
 }
 
 /**
- * Whether the workload may write to its volumes. A CronJob counts even while it has no running pod, so that its next
- * run is not mistaken for a new workload.
+ * Whether the workload may write to its volumes. Idle workloads (those that normally have no pod) do not count, except
+ * for CronJobs. Otherwise, if a CronJob was saved between runs, its next run would look like a new writer.
  */
 function mayWrite({ name, pod, isIdle }: Workload): boolean {
   return (!isIdle || name.startsWith("cronjob/")) && pod?.metadata.deletionTimestamp === undefined;
@@ -84,9 +87,10 @@ const overlaps = (a: string, b: string): boolean =>
   a === b || (a.startsWith("/") && b.startsWith("/") && (isWithin(a, b) || isWithin(b, a)));
 
 /**
- * Whether two writers would corrupt each other's data. A path that is excluded from backups is often a media library
- * that different apps share safely. Such a path conflicts only if both writers run the same image, or if one has a
- * backup dump command, which suggests a database.
+ * Whether two writers would corrupt each other's data.
+ *
+ * A path that is excluded from backups is often a media library that different apps share safely. For such a path, the
+ * writers conflict only if they run the same image, or if either writer looks like a database (it has a dump command).
  */
 function areInConflict(a: Writer, b: Writer): boolean {
   if (!overlaps(a.data, b.data) || (a.node && b.node && a.node !== b.node)) return false;
@@ -108,8 +112,8 @@ export async function secondWriterProblem(client: Client, toRestore: WorkloadsTo
   const hasPaths = writers.some(({ data }) => data.startsWith("/"));
   const live: InventoryInput = await readInventoryInput(client, hasPaths ? undefined : namespace).catch(
     (error: unknown) => {
-      // Skip the check for a user with access to only one namespace, who can restore its objects but cannot list
-      // PersistentVolumes.
+      // Skip the check if the user has access to only one namespace. Such a user can restore that namespace, but cannot
+      // list PersistentVolumes.
       if (error instanceof StatusError && error.code === 403) return {};
       throw error;
     },

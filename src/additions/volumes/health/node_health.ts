@@ -29,7 +29,7 @@ const NodeHealth = z.object({
     .optional(),
   /** The volumes that have almost reached their size limit. */
   nearlyFull: z.array(z.object({ name: z.string(), sizeBytes: z.number(), usedBytes: z.number() })).optional(),
-  /** Snapshots of the data that a failover, a rollback or a restore has replaced. */
+  /** Snapshots that preserve a volume's old data after a failover, a rollback or a restore. */
   kept: z.array(z.object({ volume: z.string(), snapshot: z.string() })),
 });
 type NodeHealth = z.infer<typeof NodeHealth>;
@@ -81,8 +81,9 @@ async function poolHealth(pool: HealthSources["pool"]): Promise<NodeHealth> {
 }
 
 /**
- * Queries the ready nodes that may have volume data. Never throws. A node is omitted if it does not respond in time, if
- * it runs an older Wherry release, or if the user lacks permission to query it.
+ * Requests the health report from each ready node that may have volume data. `copies` describes the node's replicas of
+ * other nodes' volumes. Never throws. A node is omitted if it does not respond in time, if it runs an older Wherry
+ * release, or if the user lacks permission to query it.
  */
 export async function readNodeHealth(
   { caller, clock }: { readonly caller: NodeCaller; readonly clock: Clock },
@@ -90,7 +91,7 @@ export async function readNodeHealth(
   volumes: readonly Observed<PersistentVolume>[],
 ): Promise<(NodeHealth & { readonly node: string; readonly copies?: OtherCopy[] | undefined })[]> {
   const nodesWithVolumes = new Set(volumes.map(nodeOfVolume));
-  // With replicated volumes, query every node, because a node that served a volume before may still have its data.
+  // If any volume is replicated, query every ready node, because a volume's previous node may still have its data.
   const nodes = volumes.some(isReplicated) ? readyNodes : readyNodes.filter((node) => nodesWithVolumes.has(node));
   const { signal, cancel } = abortAfter(clock, timeoutMs);
   const results = await Promise.allSettled(

@@ -61,8 +61,9 @@ export async function takeGroupHold(api: Api, members: readonly Omit<HeldMember,
 }
 
 /**
- * Releases the hold on every volume in the group. Call it only after the operation has changed either all of the
- * volumes or none. A pod starts only after all of its volumes are released.
+ * Releases the hold on every volume in the group, which lets the pods start again. Do not call this while the operation
+ * has changed only some of the volumes. Releasing them one by one is safe, because a pod waits until all of its volumes
+ * are released.
  */
 export async function releaseGroup(api: Api, volumeNames: readonly string[], operation: string): Promise<void> {
   for (const volumeName of volumeNames) await releaseHold(api, volumeName, operation);

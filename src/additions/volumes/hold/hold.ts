@@ -26,8 +26,7 @@ export interface StopOptions {
   /** The node that has the data, which must confirm that the volume is unused. Undefined if that node is gone. */
   readonly nodeName: string | undefined;
   /**
-   * If true, running pods of Jobs and pods with restartPolicy Never are stopped too. Their work starts again from the
-   * beginning.
+   * If true, also stops running pods that belong to a Job or have restartPolicy Never. These pods lose their progress.
    */
   readonly force?: boolean | undefined;
   readonly signal?: AbortSignal | undefined;
@@ -76,6 +75,7 @@ export async function checkStoppable(client: Client, volumeName: string, force =
  * other hold.
  */
 export async function takeHold({ client, clock }: Api, volumeName: string, request: HoldRequest): Promise<Volume> {
+  // Record that the cluster now stores holds. This throws if a node's Wherry release is too old to support them.
   await useFormat(client, "volume-holds");
   return updateHold(client, volumeName, (hold) => {
     if (hold === undefined) return { version: 1, ...request, since: rfc3339(clock.now()) };
@@ -109,7 +109,8 @@ export async function stopGroupPods(
   const seenPodUids = new Set<string>();
   const podsByMember: (GroupMember & { readonly pods: readonly Observed<Pod>[] })[] = [];
   for (const member of members) {
-    // A pod that is scheduled after this list is read cannot start, because its volume setup checks the hold.
+    // Listing the pods once is enough. A pod that is scheduled later cannot start, because the kubelet checks for a
+    // hold when it sets up the volume.
     const volume = await client.get(persistentVolumeKind, { name: member.volumeName });
     const pods = await podsOfVolume(client, volume);
     throwIfNotStoppable(volume, pods, options.force ?? false);
@@ -130,8 +131,8 @@ export async function stopGroupPods(
 }
 
 /**
- * Re-creates the saved pods, and then removes the hold. Does nothing if the volume is not held. Throws 409 if another
- * operation holds it.
+ * Re-creates the pods that `stopGroupPods` saved in the hold, and then removes the hold. Does nothing if the volume is
+ * not held. Throws 409 if the hold belongs to another operation.
  */
 export async function releaseHold({ client, clock }: Api, volumeName: string, operation: string): Promise<void> {
   const requireOwnHold = (hold: VolumeHold | undefined) => {

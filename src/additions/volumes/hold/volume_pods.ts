@@ -8,8 +8,8 @@ import { lastPodAnnotation } from "../../wherry_api/storage/image_volumes.ts";
 /** The pods that are assigned to a node and may still run containers on the volume. */
 export async function podsOfVolume(client: Client, volume: Observed<PersistentVolume>): Promise<Observed<Pod>[]> {
   const { namespace, name } = volume.spec.claimRef ?? {};
-  // A pod spec does not list the volumes that Wherry creates for an image's VOLUME instructions. An annotation on the
-  // PersistentVolume has the pod's UID instead.
+  // Wherry creates volumes for an image's VOLUME instructions, and these do not appear in the pod spec. For such a
+  // volume, an annotation on the PersistentVolume records the UID of the last pod that used it.
   const lastPodUid = volume.metadata.annotations?.[lastPodAnnotation];
   if (!namespace || !name) return [];
   const { items } = await client.listAll(podKind, { namespace });

@@ -12,8 +12,8 @@ export const volumeUse: Operation<{ volumeName: string }, { isInUse: boolean }> 
 };
 
 /**
- * Registers the handler. It checks marker files in the pods' directories, which are removed only after a pod's
- * containers have exited, so it also detects a pod that was force-deleted from the API.
+ * Registers the handler, which looks for the volume's marker file in each pod's directory. A marker is removed only
+ * after the pod's containers have exited, so even a force-deleted pod is detected.
  */
 export function serveVolumeUse(handlers: OperationHandlers, files: PodFiles, podsDir: string): void {
   handlers.handle(volumeUse, async ({ volumeName }) => ({

@@ -19,11 +19,11 @@ const timeoutMs = 3000;
 /** The copy of a volume on a node other than the holder. */
 export interface OtherCopy {
   readonly volume: string;
-  /** The age of the newest round that the node has for every volume in the group. Absent if there is no such round. */
+  /** The age of the newest complete round on the node. Absent if the node has no complete round. */
   readonly ageMs?: number | undefined;
   /** The age of the node's newest snapshot of this volume alone, regardless of the other volumes in the group. */
   readonly ownAgeMs?: number | undefined;
-  /** Set if the node still has data from when it was the holder, and failed to move that data out of the way. */
+  /** Leftover data from when this node was the holder. Set only if the node failed to move that data aside. */
   readonly stranded?: { readonly path: string; readonly reason: string } | undefined;
 }
 
@@ -37,7 +37,10 @@ async function readCopy(reader: StatusReader, node: string, volume: string, reco
   return { volume, ageMs, ownAgeMs, stranded: statuses[0]?.stranded };
 }
 
-/** Returns the standby's replication lag: its copy has every write older than this. Undefined if there is no copy. */
+/**
+ * Returns the standby's replication lag. All writes older than the lag have reached the standby. Returns undefined if
+ * the standby has no copy.
+ */
 export async function standbyAgeMs(reader: StatusReader, volume: Volume): Promise<number | undefined> {
   const record = replicaRecordOf(volume);
   if (record?.standby === undefined) return undefined;
@@ -54,8 +57,8 @@ export async function standbyAgeMs(reader: StatusReader, volume: Volume): Promis
 }
 
 /**
- * Returns the node's copies of volumes whose holder is not ready, and of volumes that failed over from this node. The
- * volume's replica record does not list such copies. Undefined if the node does not respond.
+ * Queries the node for copies that the volumes' records may not list. This covers two kinds of volume: those whose
+ * holder is not ready, and those that failed over from this node. Returns undefined if the node does not respond.
  */
 export async function readOtherCopies(
   reader: StatusReader,

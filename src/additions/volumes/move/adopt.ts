@@ -23,8 +23,8 @@ type Volume = Observed<PersistentVolume>;
 export interface AdoptOptions {
   readonly nodeName: string;
   /**
-   * The directory to adopt (default: the volume's path, or else the directory of the same name in the node's storage
-   * directory).
+   * The directory to adopt. By default, two places are checked: the volume's current path, and a directory with the
+   * same base name under the node's storage directory.
    */
   readonly path?: string | undefined;
   readonly allowEmpty?: boolean | undefined;
@@ -54,6 +54,7 @@ export async function adoptDirectory(
     throw rejectionError(
       `volume "${volumeName}" is the Docker volume ${dockerVolume}, so it can adopt only that volume's directory`,
     );
+  // A hold is an annotation that keeps pods from using the volume during an operation.
   const hold = holdOf(volume);
   if (hold !== undefined && hold.operation !== "adopt") throw heldError(volumeName, hold);
   await requireNode(client, nodeName);
@@ -70,8 +71,7 @@ export async function adoptDirectory(
   const warnings = hold === undefined ? await checkGroup(cluster, volume, nodeName, path) : [];
   const command = `wherry volume adopt ${volumeArguments(volume)}`;
   const flags = `--node ${nodeName} --path ${shellQuote(path)}${options.allowEmpty ? " --allow-empty" : ""}`;
-  // A hold is an annotation that keeps pods from using the volume. It also stores the commands that finish or cancel an
-  // interrupted adoption.
+  // The hold also stores the commands that finish or cancel an interrupted adoption.
   const holdRequest = {
     operation: "adopt",
     reason: `it is adopting ${path} on node ${nodeName}`,
@@ -96,8 +96,8 @@ export async function adoptDirectory(
 }
 
 /**
- * Checks the other volumes that the same pods use (the volume's "group"), and returns warnings. Throws if the adoption
- * would split the group across nodes and the user can avoid that by moving the group first.
+ * Checks the volume's "group" (all volumes that the same pods use), and returns warnings. An adoption can split the
+ * group across nodes. This function throws if the user could avoid the split by moving the group first.
  */
 async function checkGroup(cluster: VolumeCluster, volume: Volume, nodeName: string, path: string): Promise<string[]> {
   const group = await readGroup(cluster.client, volume);
@@ -115,9 +115,10 @@ async function checkGroup(cluster: VolumeCluster, volume: Volume, nodeName: stri
     const verb = canMove ? "move" : "adopt";
     const command =
       item.volume && `wherry volume ${verb} ${volumeArguments(item.volume)} ${canMove ? "--to" : "--node"} ${nodeName}`;
-    // After the adoption, `wherry volume move` would reject the group, so require the user to move it first. Do so only
-    // if that move can succeed: this volume's data must still be at its old location, and the move's target directory
-    // must not be the directory that is being adopted.
+    // `wherry volume move` would reject the group after the adoption, so the user must move the group first. Require
+    // this only if the move can succeed, which takes two conditions:
+    // - This volume's data is still at its old location.
+    // - The move would not write to the directory that is being adopted.
     const shouldMoveGroupFirst =
       canMove &&
       locationOf(volume)?.nodeName === pinnedNode &&

@@ -1,6 +1,6 @@
 /**
  * Copies a directory between nodes in two passes: a full copy while pods run, then only the changes after they have
- * stopped. The source node calls the first three methods of `DirectoryCopies`, and the target node calls the others.
+ * stopped. The source node calls the first three methods of `DirectoryCopier`, and the target node calls the others.
  */
 
 export type Bytes = AsyncIterable<Uint8Array>;
@@ -16,7 +16,10 @@ export interface DirectorySummary {
 
 /** The state of a directory before the first pass, used to find the changes for the second pass. */
 export interface Baseline {
-  /** Streams a list of all subdirectories and all unchanged entries. No process may be writing to the directory. */
+  /**
+   * Streams a list of all subdirectories and all unchanged entries. Stop all writes to the directory before calling
+   * this.
+   */
   listUnchanged(signal: AbortSignal): Bytes;
   /** Streams an archive of all subdirectories and all changed entries. Call it after `listUnchanged`. */
   archiveChanges(signal: AbortSignal): Bytes;

@@ -7,12 +7,12 @@ import { labels } from "../../../node/container/names.ts";
 import { createVolume, ensureClaim } from "../../../node/image_volumes/records.ts";
 import type { ImageVolume } from "../../wherry_api/storage/image_volumes.ts";
 
-/** The Docker volume label that holds the UID of the cluster that the volume belongs to. */
+/** The label on a Docker volume that contains the owning cluster's UID. */
 export const clusterLabel = labels.cluster;
 
 /**
- * Creates a PersistentVolume and a PVC for the Docker volume, and returns the PVC's name. The service's next pod on the
- * volume's node mounts it.
+ * Creates a PersistentVolume and a PVC for the Docker volume, and returns the PVC's name. The volume is mounted the
+ * next time the service starts a pod on that node.
  */
 export async function recordImageVolume(
   client: Client,

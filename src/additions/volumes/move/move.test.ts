@@ -23,8 +23,8 @@ const withMoveFixture = (body: (fixture: MoveFixture) => Promise<void>, restartP
 const errorOf = ({ run }: MoveFixture, work: Promise<unknown>) => run(work.then(() => "no error", String));
 
 /**
- * Expects that no operation holds the volume, that its data and pod are on `nodeName`, and that no other copy exists
- * outside the trash.
+ * Expects that the volume's data and pod are on `nodeName`, and that no other copy exists outside the trash. Also
+ * expects that the volume has no hold (the annotation that locks it during a move).
  */
 async function expectVolumeOnlyOn(fixture: MoveFixture, nodeName: "n1" | "n2", data = "ledger") {
   const volume = await fixture.volume();

@@ -48,8 +48,8 @@ function memoryCopies({ directories }: MemoryDisk): DirectoryCopies {
 export const dbPod = { namespace: "default", name: "db" };
 
 /**
- * Starts a cluster with an example application. Its PVC "data" is on node n1 and contains the string
- * "ledger". The pod "db", which has no controller, mounts the PVC.
+ * Starts a cluster with a PVC "data" and a standalone pod "db" that mounts it. The volume is on node n1 and contains
+ * the string "ledger".
  */
 export async function startMoveFixture(sim: Simulation, restartPolicy = "Always") {
   const plane = await startControlPlane(sim);

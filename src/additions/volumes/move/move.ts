@@ -76,7 +76,8 @@ export async function moveVolume(
     (member) => locationOf(member) !== undefined && holdOf(member) === undefined,
   );
   const switchOverReplicated = async () => {
-    // One switchover moves all replicated volumes of the group, and prints which additional volumes it is moving.
+    // Switch over only one volume, because `switchOver` also moves the group's other replicated volumes and reports
+    // their names.
     const switchoverVolume = isReplicated(volume) ? volume : replicated[0];
     if (switchoverVolume !== undefined)
       await switchOver(cluster, switchoverVolume.metadata.name, to, { force, onProgress: report });
@@ -141,9 +142,9 @@ export async function moveVolume(
 }
 
 /**
- * Reads the volumes that move together: the volume's group, plus the volumes that an interrupted move has recorded. The
- * recorded list is needed because the move deletes pods without a controller, and a deleted pod no longer links its
- * volumes into a group.
+ * Reads the volumes that move together: the volume's group, plus the volumes listed in the holds of an interrupted
+ * move. The group alone may be incomplete, because it is derived from the pods, and the interrupted move may already
+ * have deleted a pod that has no controller.
  */
 async function readMembers(client: Client, volumeName: string) {
   const group = await readGroup(client, await client.get(persistentVolumeKind, { name: volumeName }));
@@ -224,8 +225,8 @@ async function finishMove(
 }
 
 /**
- * Deletes the pods that were scheduled to the wrong node during the hold. There, a pod either could not start, or would
- * get a new, empty Docker volume for its image's VOLUME path.
+ * Deletes the pods that were scheduled to the wrong node during the hold. Such a pod could never start there. Or, if
+ * its data is in a Docker volume (from a VOLUME instruction), it would start with a new, empty volume.
  */
 async function stopMisplacedPods(cluster: VolumeCluster, moving: readonly MovingVolume[], options: MoveOptions) {
   const { client } = cluster;

@@ -21,8 +21,7 @@ import { findNode } from "./relocate.ts";
 type Volume = Observed<PersistentVolume>;
 
 /**
- * The space that must stay free on the target node, so that the copy does not fill the disk that the cluster store and
- * other pods use.
+ * The space that must stay free on the target node after the copy. The cluster store and other pods use the same disk.
  */
 const reserveBytes = 200e6;
 
@@ -49,7 +48,10 @@ export async function readGroup(client: Client, volume: Volume): Promise<Pick<Gr
   return groupOfVolume(items, volume.metadata.name) ?? { items: [], workloads: [] };
 }
 
-/** Returns the node that a volume or host path pins its pods to, or undefined if every node can reach the storage. */
+/**
+ * Returns the node that has the volume or host path, and that its pods must therefore run on. Returns undefined if
+ * every node can reach the storage.
+ */
 export const pinnedNodeOf = ({ volume, node }: Item): string | undefined =>
   volume === undefined ? node : nodeOfVolume(volume);
 

@@ -21,16 +21,16 @@ const MoveRecord = z.object({
   /** The move's ID, which is the same for all volumes that move together. */
   id: z.string().optional(),
   /**
-   * Set before the target's copy is discarded, so that a concurrent command can no longer point the volume at that
-   * copy.
+   * Set when the move is cancelled. It is written before the target's copy is discarded, so that a concurrent command
+   * cannot point the volume at the discarded copy.
    */
   cancelled: z.literal("true").optional(),
 });
 export type MoveRecord = z.infer<typeof MoveRecord>;
 
 /**
- * Returns the node and directory of a local-path volume, or of a Docker volume for an image's VOLUME path. Returns
- * undefined for other volumes, which a move cannot copy.
+ * Returns the volume's node and directory. Only local-path volumes and Docker volumes (created for an image's VOLUME
+ * instruction) have such a location. Returns undefined for other volumes, which a move cannot copy.
  */
 export function locationOf(
   volume: Observed<PersistentVolume>,

@@ -68,8 +68,9 @@ const abandonAfterMs = 3_600_000;
 const moveRejectedError = (message: string) => new StatusError(409, "MoveRefused", message);
 
 /**
- * Returns the staging directory, which is next to the volume's directory. For a Docker volume it is in Docker's root
- * directory instead, because Docker owns everything in its `volumes` directory.
+ * Returns the staging directory, which is normally next to the volume's directory. For an "image volume" (a Docker
+ * volume for an image's VOLUME instruction), it is in Docker's root directory, because only Docker may add entries to
+ * its `volumes` directory.
  */
 function stagingDirectoryOf(path: string, volume: Volume): string {
   const base = imageVolumeOf(volume) === undefined ? parentOf(path) : parentOf(parentOf(parentOf(path)));
@@ -83,7 +84,8 @@ export class NodeMoves {
   /** Used on the source node: the state of each volume's files at the first pass, by volume name. */
   readonly #baselines = new Map<string, { readonly id: string; readonly baseline: Baseline; timer?: Timer }>();
   /**
-   * Used on the target node: the move attempt whose first pass is complete in the staging directory, by volume name.
+   * Used on the target node: the attempts that have finished their first pass, by volume name. Their files are in the
+   * staging directory.
    */
   readonly #staged = new Map<string, { readonly id: string; readonly timer: Timer }>();
 
@@ -178,6 +180,10 @@ export class NodeMoves {
     throw moveRejectedError(`the directory ${path} of volume "${volumeName}" is missing on node "${nodeName}"`);
   }
 
+  /**
+   * Streams data to the target node. "live" is the first pass. The second pass is either "unchanged" (a file list)
+   * followed by "changes", or "all" (a new full copy).
+   */
   async *#read({ volumeName, id, part }: Attempt & { readonly part: DownloadPart }, signal: AbortSignal): Bytes {
     const copier = await this.#options.loadCopier();
     const path = await this.#sourcePath(volumeName);
@@ -207,8 +213,8 @@ export class NodeMoves {
   }
 
   /**
-   * Returns `download`, which streams volume data from the source node and reports progress, and `copied`, its running
-   * byte count.
+   * Returns a `download` function that streams volume data from the source node and reports progress. `copied` counts
+   * the bytes downloaded so far.
    */
   #downloader(source: string, attempt: Attempt, { signal, report }: OperationContext<CopyProgress>) {
     const { caller, clock } = this.#options;
@@ -338,8 +344,8 @@ export class NodeMoves {
     if (move === undefined || current.nodeName === nodeName) return {};
     const isSource = move.from === nodeName;
     if (!isSource && !(move.to === nodeName && move.cancelled)) return {};
-    // Confirm that the other node has the data. If the trash is turned off, discarding this copy deletes it
-    // permanently.
+    // Confirm that the other node has the data before discarding this copy. The copy normally goes to the trash, but is
+    // deleted permanently if the trash is turned off.
     const { state } = await caller.call(current.nodeName, inspectDirectory, { volumeName, path: current.path });
     if (state !== "data" && state !== "empty")
       throw moveRejectedError(
@@ -347,8 +353,8 @@ export class NodeMoves {
       );
     const group = isSource && move.id !== undefined ? `move-${move.id}` : undefined;
     const path = isSource ? move.fromPath : move.toPath;
-    // For a Docker volume, write this node's location into the trash entry, because `wherry undelete` re-creates the
-    // volume on the node that stores the data.
+    // The PersistentVolume points at the other node. For a Docker volume, store a version that points at this node
+    // instead, because `wherry undelete` re-creates the volume where the trashed data is.
     const dockerVolumeRecord = imageVolumeOf(volume);
     await trash.put({
       path,

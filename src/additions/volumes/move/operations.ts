@@ -14,7 +14,7 @@ const Inspection = z.object({
   path: z.string(),
   state: z.enum(["missing", "empty", "data", "notDirectory"]),
   freeBytes: z.number(),
-  /** True if the node's storage directory is at or below the path. */
+  /** True if the path is or contains the directory in which the node provisions its volumes. */
   containsStorage: z.boolean(),
 });
 export type Inspection = z.infer<typeof Inspection>;

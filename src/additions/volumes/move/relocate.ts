@@ -1,6 +1,6 @@
 /**
- * Points a PersistentVolume at another node and directory, in a single API write. The volume must have a hold, the
- * annotation that keeps pods from using it.
+ * Points a PersistentVolume at another node and directory, in a single update of that object. The volume must have a
+ * hold, the annotation that keeps pods from using it.
  */
 import type { Client } from "../../../client/client.ts";
 import { nodeKind } from "../../../kinds/core/node.ts";
@@ -33,8 +33,8 @@ export function withLocation(volume: Volume, { nodeName, path }: Location) {
   const annotations = imageVolume && { [imageVolumeKey]: JSON.stringify({ ...imageVolume, node: nodeName }) };
   copy.metadata.annotations = { ...copy.metadata.annotations, ...annotations };
   const provisionedLocation = localPathLocation(volume);
-  // The provisioner deletes only directories that have the name it generated. So if the directory's name changes, turn
-  // the volume into a statically provisioned one.
+  // If the directory's name changes, turn the volume into a statically provisioned one. The provisioner could not clean
+  // it up, because the provisioner deletes a directory only if it still has its generated name.
   if (provisionedLocation !== undefined && lastSegment(provisionedLocation.path) !== lastSegment(path)) {
     delete copy.metadata.annotations?.[volumeAnnotations.provisionedBy];
     copy.metadata.finalizers = copy.metadata.finalizers?.filter((each) => each !== localPathFinalizer);
@@ -63,9 +63,9 @@ export async function relocate(
       const { namespace, name } = volume.spec.claimRef ?? {};
       const locationAnnotation = copy.metadata.annotations?.[imageVolumeKey];
       if (locationAnnotation === undefined || name === undefined) return;
-      // For a Docker volume that backs an image's VOLUME path, the PVC has a copy of the location annotation, so update
-      // that too. The two writes need not be atomic, because only a restore reads the node name in the PVC's
-      // annotation.
+      // Also update the PVC's copy of the location annotation. Only Docker volumes (created for an image's VOLUME
+      // instruction) have this annotation. The two writes need not be atomic, because the node name on the PVC is used
+      // only during a restore.
       const patch = { metadata: { annotations: { [imageVolumeKey]: locationAnnotation } } };
       await client
         .patch(persistentVolumeClaimKind, { namespace, name }, "application/merge-patch+json", patch)

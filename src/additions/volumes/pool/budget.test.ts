@@ -7,9 +7,8 @@ import { planQuota } from "./quota.ts";
 const gibibyte = 2 ** 30;
 
 /**
- * Builds the planning input for a pool, which is a node's btrfs file system for replicated volumes. The pool's image
- * file is on a 100 GiB disk. `total` and `free` describe the pool, and `available` is the disk's free space, all in
- * GiB.
+ * Builds the planning input for a pool, which is a node's btrfs file system for replicated volumes. The pool is stored
+ * in an image file on a 100 GiB disk. `isImageFs` means that this disk is also the kubelet's imagefs.
  */
 function budgetInput(
   total: number,
@@ -68,6 +67,8 @@ test("replication continues when disk space is low, but stops just before pods w
   });
 });
 
+// The columns are the case, the usage that btrfs counts, the size of the files, and the expected quota. btrfs counts
+// more than the file size after overwrites, so the quota allows for this overhead.
 test.each([
   ["a volume below half of its size", 40, 40, 100],
   ["a file that may be overwritten", 64, 64, 132],

@@ -42,8 +42,8 @@ export interface BudgetInput {
 }
 
 /**
- * Returns the available disk space at which the kubelet starts to evict pods, and the safety margin that the image file
- * keeps above it.
+ * Returns two amounts. The kubelet evicts pods if the disk's free space falls below `evictionBytes`. The image file
+ * leaves a further `marginBytes` free as a safety margin.
  */
 function evictionLimitsOf({ sizeBytes, thresholds, isImageFs }: ImageDisk) {
   const amounts = thresholds
@@ -65,17 +65,19 @@ export function growableBytes(disk: ImageDisk): number {
 }
 
 /**
- * Returns how many bytes must be freed on the disk to reach the eviction threshold plus a fraction (`marginFraction`)
- * of the safety margin.
+ * Returns how many bytes the disk's free space is below a target. The target is the eviction threshold plus
+ * `marginFraction` of the safety margin.
  */
 function diskDeficitBytes(disk: ImageDisk, marginFraction: number): number {
   const { evictionBytes, marginBytes } = evictionLimitsOf(disk);
   return Math.max(0, evictionBytes + marginFraction * marginBytes - disk.availableBytes);
 }
 
-/** Below this fraction of the safety margin, an eviction is close, and the pool stops accepting copies. */
+/**
+ * If less than this fraction of the safety margin is left, an eviction is close, and the pool stops accepting copies.
+ */
 const urgentMarginFraction = 0.25;
-/** Below this fraction of the safety margin, the image file shrinks to give space back to the disk. */
+/** If less than this fraction of the safety margin is left, the image file shrinks to give space back to the disk. */
 const shrinkMarginFraction = 0.5;
 
 const targetFreeBytes = ({ space, headroomBytes }: BudgetInput) =>
@@ -86,8 +88,8 @@ const minPoolFreeBytes = ({ space, headroomBytes }: BudgetInput) =>
   Math.max(headroomBytes / 4, Math.min(1.25 * headroomBytes, space.totalBytes / 8));
 
 /**
- * The pool stops accepting copies this many bytes before it would start to delete copies. Otherwise a copy that was
- * just received could be deleted again at once.
+ * The gap between two free-space levels: the pool rejects new copies below the higher level, and deletes existing
+ * copies below the lower level. Without the gap, a copy could be deleted right after it was received.
  */
 const copyHysteresisBytes = ({ space }: BudgetInput, reserveBytes: number) =>
   Math.max(Math.min(32 * mebibyte, space.totalBytes / 8), reserveBytes / 4);

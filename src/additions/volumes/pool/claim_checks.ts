@@ -24,8 +24,8 @@ export function whyUnsupported({ spec }: Claim, parameters: Readonly<Record<stri
   const size = spec.resources?.requests?.storage;
   if (bytesOf(size) < minVolumeBytes)
     return `the size ${size} is too small, because it is enforced: request at least 8Mi`;
-  // The API server validates these parameters, but an older Wherry release may have stored the class without
-  // validation.
+  // Check the StorageClass parameters again. The API server validates them now, but an older Wherry release may have
+  // stored invalid ones.
   if (checkReplicationParameters(parameters, "parameters").length === 0) return undefined;
   return `the class has unknown or invalid parameters ${JSON.stringify(parameters)}: it supports only the durations failoverAfter and maxLoss`;
 }

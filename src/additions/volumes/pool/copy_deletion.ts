@@ -1,10 +1,10 @@
 /**
- * Frees space in a node's pool (its btrfs file system for replicated volumes) when the node's own volumes need it, by
- * deleting replication snapshots. It never deletes the last good copy of a volume.
+ * Deletes replication snapshots when this node's volumes need more space in the pool (the node's btrfs file system for
+ * replicated volumes). The last good copy of a volume is never deleted.
  *
- * A volume's holder is the node that serves it. Its standby is the node that stores its copy. A "copy" is a snapshot
- * that was taken for replication. A "record" is a volume's replication state, which is stored in an annotation of its
- * PersistentVolume.
+ * A volume's "holder" is the node that serves it, and its "standby" is the node that it is replicated to. A "copy" is a
+ * replication snapshot on either node. A "record" is a volume's replication state, which is stored in an annotation of
+ * its PersistentVolume. The record's "epoch" increases whenever the holder changes.
  */
 import type { Client } from "../../../client/client.ts";
 import type { Informer } from "../../../client/informer.ts";
@@ -55,8 +55,8 @@ export async function deleteRedundantCopy(options: CopyDeletionOptions, minBytes
     const candidate = await candidateOf(options, volume, record).catch(logFailure(volume));
     if (candidate !== undefined) candidates.push(candidate);
   }
-  // Start with the volumes whose holder is this node. Deleting their snapshots forces a full transfer, but the standby
-  // keeps its copy.
+  // Start with the volumes that this node serves, because they lose the least: the next transfer must be a full one,
+  // but the standby still has its copy.
   const isHolderThisNode = ({ record }: Candidate) => record.holder === nodeName;
   candidates.sort((a, b) => Number(isHolderThisNode(b)) - Number(isHolderThisNode(a)) || b.bytes - a.bytes);
   for (const candidate of candidates) {
@@ -81,7 +81,8 @@ async function candidateOf({ pool, nodeName }: CopyDeletionOptions, volume: stri
  */
 async function deleteHolderSnapshot({ pool, clock, log }: CopyDeletionOptions, candidate: Candidate, minBytes: number) {
   const { volume, record, copies, bytes } = candidate;
-  // Keep the snapshots while replication is working. `copiedAt` is set only after it has stalled.
+  // Keep the snapshots while replication is working. That is the case if the state is "Protected" and `copiedAt` is
+  // unset; the holder sets `copiedAt` only when replication stalls.
   if (record.state === "Protected" && record.copiedAt === undefined) return false;
   // Delete the newest snapshot first, because the oldest one is the base for the next incremental transfer. Also, the
   // oldest snapshot's exclusive size can only be measured once no newer snapshot shares its blocks.
@@ -102,8 +103,8 @@ async function deleteStandbyCopy(
   const { client, clock, pool, log, nodeName } = options;
   const { volume, record, copies, bytes } = candidate;
   if (bytes < minBytes) return false;
-  // Delete the copy only if the holder responds and has an intact snapshot with the same ID. Otherwise the copy may be
-  // the only one with some of the data.
+  // Delete this node's snapshots only if the holder responds and has an intact copy of the newest one. Otherwise they
+  // may contain data that exists nowhere else.
   const holderStatus = await readCopyStatus(options, record.holder, volume);
   const isRedundant =
     holderStatus.damage === undefined && holderStatus.copies.some(({ id }) => id === copies.at(-1)?.id);

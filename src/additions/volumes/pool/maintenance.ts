@@ -20,8 +20,8 @@ export interface MaintenanceOptions extends CopyDeletionOptions {
 }
 
 /**
- * The interval between space checks, each of which only reads a few counters. At this interval, 1 GiB of free space is
- * enough for writes at 500 MB/s.
+ * The interval between space checks. A check is cheap, because it only reads a few counters. Even writes at 500 MB/s
+ * cannot use up the pool's 1 GiB of headroom between two checks.
  */
 const checkEveryMs = 2000;
 const retryAfterMs = 15_000;
@@ -31,9 +31,9 @@ const scrubCheckMs = 60_000;
 const scrubRetryMs = 3_600_000;
 const repeatWarningMs = 600_000;
 /**
- * How often to check whether a pool has appeared, on a node that has none. The interval can be long, because the wait
- * ends early when the cluster gets a replicated volume. Without such a volume, a pool appears only in the rare case
- * that a restore creates it.
+ * How often a node without a pool checks whether one has been created. The interval can be long, because the node also
+ * wakes up when the cluster gets its first replicated volume. The only other way to get a pool is a restore, which is
+ * rare.
  */
 const noPoolCheckMs = 600_000;
 
@@ -62,7 +62,7 @@ export class PoolMaintenance {
     const repeat = async (initialDelayMs: number, step: () => Promise<number>) => {
       await sleep(clock, initialDelayMs, signal);
       while (!signal.aborted) {
-        // If the check fails, run the step anyway, because the step reports the error.
+        // If `isInitialized` throws, run the step anyway, so that the step reports the error.
         if (await pool.isInitialized().catch(() => true)) await sleep(clock, await step(), signal);
         else {
           await sleep(clock, noPoolCheckMs, replicatedVolumeSeen.signal);
@@ -78,8 +78,8 @@ export class PoolMaintenance {
   }
 
   /**
-   * Shrinks the pool's image file to free disk space. Called before the kubelet evicts a pod. Never throws. After
-   * `reclaimTimeoutMs` it returns, and the work continues in the background.
+   * Shrinks the pool's image file to free disk space. Called before the kubelet evicts a pod. Never throws. If the work
+   * takes longer than `reclaimTimeoutMs`, this returns early and the work continues in the background.
    */
   async reclaimDiskSpace(): Promise<void> {
     const { clock, pool, log } = this.#options;
@@ -188,7 +188,7 @@ export class PoolMaintenance {
 
   #warnAboutPool(reason: string, summary: string, error: unknown): void {
     const { volumes, events, log, nodeName } = this.#options;
-    // Wait for the volume cache, because the events are reported on the volumes.
+    // Skip the warning until the informer has synced, because the events are attached to the PersistentVolumes.
     if (!volumes.hasSynced || !this.#isWarningDue(reason)) return;
     log.warn(summary, { error: describeError(error) });
     for (const volume of volumes.list()) {
@@ -198,6 +198,7 @@ export class PoolMaintenance {
     }
   }
 
+  /** Rate-limits warnings: returns true at most once per `repeatWarningMs` for each key. */
   #isWarningDue(key: string): boolean {
     const nowMs = this.#options.clock.monotonicMs();
     for (const [each, atMs] of this.#warnedAtMs) if (nowMs - atMs >= repeatWarningMs) this.#warnedAtMs.delete(each);

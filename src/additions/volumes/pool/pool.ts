@@ -75,9 +75,12 @@ export interface EvictionLimits {
   dockerRootDir(): Promise<string | undefined>;
 }
 
-/** The damage that the last scrub found, except in data that has been replaced since. */
+/** The damage that the last scrub found. Damage is left out if the affected data has since been replaced. */
 export interface PoolDamage {
-  /** The damaged volumes. Empty if the damage is only in other snapshots, in the trash or in btrfs metadata. */
+  /**
+   * The volumes whose data or standby copy is damaged. Empty if the damage is elsewhere: in another kind of snapshot,
+   * in a deleted volume or in btrfs metadata.
+   */
   readonly volumes: readonly { readonly volume: string; readonly part: "data" | "copy"; readonly file: string }[];
 }
 
@@ -86,7 +89,10 @@ export interface Pool {
   readonly root: string;
   /** Whether this node has ever had a pool, even if it is missing now. It is cheap, and does not mount anything. */
   isInitialized(): Promise<boolean>;
-  /** Why this node cannot have a pool, such as a missing btrfs-progs, and what to do. Undefined if it can. */
+  /**
+   * Returns why this node cannot have a pool (for example, btrfs-progs is missing) and how to fix that. Returns
+   * undefined if pools are supported.
+   */
   unsupportedReason(): Promise<string | undefined>;
 
   /** Sets the kubelet's eviction thresholds. The image file stops growing before the disk's free space nears them. */
@@ -140,7 +146,10 @@ export interface Pool {
   nestedSubvolumes(volume: string): Promise<string[]>;
   /** Permanently deletes all parts of a volume. It is not an error if there are none. */
   remove(volume: string): Promise<void>;
-  /** Permanently deletes a volume's directory that the trash has moved to `path`, and waits until its space is free. */
+  /**
+   * Permanently deletes a volume that was moved to the trash, and waits until its space is free. `path` is the volume's
+   * directory in the trash.
+   */
   removeTrashed(path: string): Promise<void>;
 
   /** Takes a snapshot of the data, including writes that were not synced. Throws "Exists" if the name is in use. */
@@ -171,9 +180,11 @@ export interface Pool {
    */
   send(volume: string, snapshot: string, parent: string | undefined, signal: AbortSignal): AsyncIterable<Uint8Array>;
   /**
-   * Stores a stream from `send` under the snapshot's original name, replacing a damaged snapshot of that name. If the
-   * stream is truncated or damaged, or its parent is missing or damaged, it throws ("BadStream" or the stream's own
-   * error) and leaves nothing behind. It throws "NoSpace" as soon as the space allowed for copies is used up.
+   * Stores a stream from `send` under the snapshot's original name, replacing a damaged snapshot of that name. A
+   * failure leaves nothing behind. Throws:
+   * - "BadStream" if the stream is truncated or corrupt, or if the parent snapshot is missing or damaged
+   * - "NoSpace" as soon as the space allowed for copies is used up
+   * - the stream's own error if reading the stream fails
    */
   receive(volume: string, snapshot: string, stream: AsyncIterable<Uint8Array>, signal: AbortSignal): Promise<Snapshot>;
 
@@ -183,8 +194,9 @@ export interface Pool {
    */
   clone(volume: string, snapshot: string, options: { keepAs: string; limitBytes: number }): Promise<void>;
   /**
-   * Preserves the data as the snapshot `keepAs` and then deletes it, so that nothing is left to mount. It does nothing
-   * if there is no data. Like `clone`, it throws "Nested" if the data contains a subvolume, whose files would be lost.
+   * Preserves the data as the snapshot `keepAs` and then deletes the data subvolume, so that nothing is left to mount.
+   * It does nothing if there is no data. Like `clone`, it throws "Nested" if the data contains a subvolume, whose files
+   * would be lost.
    */
   convertDataToSnapshot(volume: string, keepAs: string): Promise<void>;
 

@@ -115,7 +115,7 @@ export function poolContract(
   test("a truncated stream and a stream whose parent is missing leave nothing behind", async () => {
     const { a, b } = await volumeWithSnapshot("cut");
     const bytes = Buffer.concat(await Array.fromAsync(a.pool.send("cut", "first", undefined, signal)));
-    // The last command of a btrfs stream has 10 bytes.
+    // The last case cuts off only the stream's final command, which is 10 bytes long.
     for (const length of [0, bytes.length >> 1, bytes.length - 10])
       await expectCode(b.pool.receive("cut", "first", streamOf(bytes.subarray(0, length)), signal), "BadStream");
     const failingStream = streamOf(bytes, new Error("connection reset"));
@@ -163,6 +163,7 @@ export function poolContract(
     await a.pool.snapshot("pinned", "second");
     expect((await a.pool.snapshotBytes("pinned", "second")).exclusiveBytes).toBeLessThan(mebibyte);
     await a.write("pinned", "large", "");
+    // Called for its side effect: it syncs the write, which updates the sizes.
     await a.pool.hasChangedSince("pinned", "second");
     expect((await a.pool.snapshotBytes("pinned", "second")).exclusiveBytes).toBeGreaterThanOrEqual(2 * mebibyte);
   });
@@ -193,6 +194,7 @@ export function poolContract(
     await a.pool.remove("large");
   });
 
+  // The epoch marker is a file that counts how often the volume has changed nodes.
   test("writing the epoch marker does not count as a change to the volume", async () => {
     const { a } = await volumeWithSnapshot("marked");
     await a.pool.writeEpoch("marked", 7);

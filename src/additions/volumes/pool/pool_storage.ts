@@ -33,8 +33,10 @@ export function poolStoragePlugin(options: PoolStorageOptions): StoragePlugin {
   const { client, pool, files, nodeName, podsDir } = options;
 
   async function checkMountable(name: string): Promise<void> {
-    // A read without a resourceVersion is linearizable.
+    // A read without a resourceVersion is linearizable, so it sees any move to another node that has already started.
     const volume = await client.get(persistentVolumeKind, { name });
+    // `record` is the volume's replication state. `hold` is set while an operation, such as a restore, blocks pods from
+    // using the volume. Both are stored in annotations.
     const [record, hold] = [replicaRecordOf(volume), holdOf(volume)];
     const problem = hold === undefined ? whyNotMountable(record, nodeName) : describeHold(hold);
     if (problem !== undefined) throw new VolumeError(name, problem);
@@ -43,8 +45,7 @@ export function poolStoragePlugin(options: PoolStorageOptions): StoragePlugin {
         name,
         `its data is missing from the pool of node ${nodeName}. Run "wherry volume promote" if a standby has a copy, or "wherry restore"`,
       );
-    // The epoch increases whenever the volume changes nodes. A higher epoch on disk means that `record` (the
-    // replication state in the volume's annotation) is outdated.
+    // The epoch increases whenever the volume changes nodes, so a higher epoch on disk means that `record` is outdated.
     const epoch = (await pool.readEpoch(name)) ?? 0;
     if (epoch > (record?.epoch ?? 0))
       throw new VolumeError(

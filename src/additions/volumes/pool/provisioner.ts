@@ -68,7 +68,7 @@ export function runProvisioner(options: ProvisionerOptions, signal: AbortSignal)
   const { claims, volumes, nodeName } = options;
   // Claims and volumes share one queue. Their keys cannot collide, because only a claim's key contains a slash.
   const queue = new WorkQueue(options.clock);
-  /** Volumes that are being deleted and that other nodes served. This node may still have snapshots of them. */
+  /** Volumes that are being deleted and whose holder is another node. This node may still have snapshots of them. */
   const deletedElsewhere = new Map<string, Volume>();
   const onClaim = (claim: Claim) => {
     const volume = volumes.byKey(claim.spec.volumeName ?? "");
@@ -91,7 +91,8 @@ export function runProvisioner(options: ProvisionerOptions, signal: AbortSignal)
     const [claim, volume, deletedVolume] = [claims.byKey(key), volumes.byKey(key), deletedElsewhere.get(key)];
     if (claim !== undefined) await (awaitsProvisioningOnNode(claim, nodeName) ? provision : expand)(options, claim);
     else if (deletedVolume !== undefined) {
-      // If the volume has been undeleted in the meantime, this node's snapshots of it are needed again.
+      // Skip the move to the trash if the UID has changed. The volume has then been undeleted, so this node's snapshots
+      // are needed again.
       if (volume === undefined || volume.metadata.uid === deletedVolume.metadata.uid)
         await moveToTrash(options, deletedVolume);
       deletedElsewhere.delete(key);

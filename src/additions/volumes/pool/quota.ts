@@ -6,7 +6,10 @@
 
 /** The maximum overhead that is exempt from the size limit, as a multiple of the volume's size. */
 const maxOverheadFactor = 2;
-/** The extra space for overwrites is capped at a tenth of the volume's size, or at this value if that is more. */
+/**
+ * The quota includes an allowance for future overwrites. The allowance is capped at a tenth of the volume's size, but
+ * the cap is never less than this value.
+ */
 const minAllowanceCapBytes = 32 * 2 ** 20;
 
 export interface QuotaInput {

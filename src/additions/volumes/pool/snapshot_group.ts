@@ -55,8 +55,8 @@ export async function readSnapshotGroup(client: Client, claim: ClaimName): Promi
     const problem = `claim "${claim.name}" has class "${volume.spec.storageClassName ?? ""}", which has no snapshots`;
     throw new StatusError(400, "BadRequest", `${problem}: use the class "replicated", or "wherry backup now"`);
   }
-  // `replicaGroupOf` also uses the group that is recorded on each volume, which remains after the workload is deleted,
-  // for example by "compose down".
+  // This finds the group even after its workload was deleted, for example by "compose down", because each volume also
+  // records which group it belongs to.
   const members = replicaGroupOf(items, target.volumeName).items;
   const included = namespaceVolumes.filter(
     ({ volumeName, record }) =>

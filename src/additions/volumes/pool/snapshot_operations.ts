@@ -20,9 +20,7 @@ const VisibleSnapshot = z.object({
   path: z.string(),
   /** The ID of the "snapshot set": the snapshots of several volumes that were taken at the same instant. */
   set: z.string().optional(),
-  /**
-   * True if the user requested a snapshot of another PVC, and this volume was included because the same pods use both.
-   */
+  /** True if the volume was snapshotted only because its pods also use the PVC that the user specified. */
   wasTakenAlong: z.boolean().optional(),
 });
 export type VisibleSnapshot = z.infer<typeof VisibleSnapshot>;
@@ -116,6 +114,7 @@ export function serveSnapshots(handlers: OperationHandlers, options: SnapshotHan
     createdAtMs,
     path: pool.snapshotPath(volumeName, name),
     set: setSuffix.exec(name)?.[1],
+    // Index 0 in a set is the volume that the user specified.
     wasTakenAlong: Number(setSuffix.exec(name)?.[2]) > 0 || undefined,
   });
   const visibleSnapshotsOf = async (volumeName: string) =>

@@ -28,8 +28,8 @@ export interface Rollback {
   /** The name of the snapshot that preserves the data from before the rollback. */
   readonly keptAs: string;
   /**
-   * Why the standby node does not have the rolled-back data yet, or undefined if it does. Until it does, a failover
-   * would undo the rollback.
+   * Why the standby node does not have the rolled-back data yet. Undefined if the data has arrived there. Until then, a
+   * failover would undo the rollback.
    */
   readonly replicationProblem: string | undefined;
 }
@@ -77,8 +77,8 @@ export async function rollBack(
     unusedName(`${snapshotPrefixes.kept}rollback-${timestampForName(cluster.clock.now())}`, usedNames);
   const finishCommand = `wherry volume rollback ${claim.name} ${name} -n ${claim.namespace}${options.allowMixed ? " --allow-mixed" : ""}`;
   const reason = "it is being rolled back to a snapshot";
-  // Reuse the hold of an interrupted rollback, even if that rollback used another snapshot, because the data of every
-  // volume is replaced anyway.
+  // If an earlier rollback was interrupted, reuse its hold. This is safe even if that rollback used another snapshot,
+  // because this rollback replaces the data of every volume again.
   const request: HoldRequest = hold ?? {
     operation,
     reason,
@@ -100,7 +100,8 @@ export async function rollBack(
       if (!result.keptAs.startsWith(keepAs)) keptAs = result.keptAs;
     }
   } catch (error) {
-    // If the node did not respond, it may still be replacing the data, so the pods must keep waiting.
+    // Undo only if the node definitely rejected the request. After any other error, the node may still be replacing the
+    // data, so keep the holds.
     if (!(error instanceof StatusError && error.code < 500)) throw error;
     await undo(cluster, members, keepAs).catch((cause: unknown) => {
       throw conflictError(
@@ -159,7 +160,10 @@ async function chooseMembers(
   return [target, ...membersInSet];
 }
 
-/** Returns the members that have a snapshot on the node that was taken together with the given snapshot. */
+/**
+ * Returns the members that were snapshotted on `nodeName` together with the given snapshot. Snapshots that were taken
+ * together share a `set` ID.
+ */
 async function membersInSameSet(
   cluster: VolumeCluster,
   nodeName: string,

@@ -1,6 +1,7 @@
 /**
  * Takes, lists and deletes the snapshots of a claim's replicated volume, for `wherry volume snapshot`. A snapshot
- * covers the claim's whole group: all replicated volumes that the same pods use.
+ * covers the claim's whole group: all replicated volumes that the same pods use. It is taken on their "holder", the
+ * node that serves them.
  */
 import { abortAfter } from "../../../env/clock.ts";
 import { describeError } from "../../../env/log.ts";
@@ -81,6 +82,7 @@ export async function createSnapshot(
     return { ...(await cluster.caller.call(nodeName, createSnapshotOperation, { volumeName, name })), ...result };
   const existing = (await snapshotsOn(cluster, nodeName, volumeName)).find((snapshot) => snapshot.name === name);
   const isRecent = existing !== undefined && cluster.clock.now() - existing.createdAtMs < repeatedRequestWindowMs;
+  // `wasTakenAlong` means that a request for another PVC of the group created this snapshot.
   if (
     isRecent &&
     existing.wasTakenAlong &&
@@ -97,8 +99,9 @@ export async function membersWithSnapshot(
   members: readonly SnapshotMember[],
   { name, set }: Pick<VisibleSnapshot, "name" | "set">,
 ): Promise<SnapshotMember[]> {
-  // Snapshots that were taken together share a `set` ID. Without one, equal names do not prove the same instant,
-  // because a user may have reused the name. The exception is "kept-" snapshots, whose names only Wherry generates.
+  // Snapshots that were taken together share a `set` ID. Snapshots without that ID cannot be matched by name, because a
+  // user may have reused the name. The exception is "kept-" snapshots, which preserve replaced data and have generated
+  // names.
   if (set === undefined && !name.startsWith("kept-")) return [];
   const lists = await Promise.all(
     members.map(({ record, volumeName }) => snapshotsOn(cluster, record.holder, volumeName)),
@@ -155,7 +158,8 @@ export async function deleteSnapshot(
     const nodes = found.map((snapshot) => snapshot.nodeName).join(" and ");
     throw new StatusError(409, "Conflict", `snapshot "${name}" is on ${nodes}: choose a node with --node`);
   }
-  // An interrupted rollback preserved the previous data in this snapshot, and cannot be cancelled without it.
+  // Refuse if an interrupted rollback saved the volume's previous data in this snapshot, because cancelling that
+  // rollback needs the snapshot. The rollback records the name in its "hold" annotation on the volume.
   if (target.hold?.data?.keepAs === name) throw heldError(target.volumeName, target.hold);
   await cluster.caller.call(chosen.nodeName, deleteSnapshotOperation, { volumeName: target.volumeName, name });
   return (await membersWithSnapshot(cluster, otherMembers, chosen).catch(() => [])).map(({ claimName }) => claimName);

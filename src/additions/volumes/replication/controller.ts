@@ -4,7 +4,7 @@
  * `planPod` (which pods to delete).
  *
  * A "record" is a volume's replication state, which is stored in an annotation of its PersistentVolume. Its `holder` is
- * the node that serves the volume.
+ * the node that serves the volume, and its `epoch` increases whenever the holder changes.
  */
 import type { Client } from "../../../client/client.ts";
 import { runController } from "../../../client/controller.ts";
@@ -52,7 +52,7 @@ export async function runReplicaController(options: ReplicaControllerOptions, si
     if (isReplicated(volume)) queue.add(volume.metadata.name);
   };
   volumes.on({ add: enqueue, update: enqueue });
-  /** Created with the first replicated volume, so that nodes and workloads are not watched before then. */
+  /** Created only when the first replicated volume appears, so that nodes and workloads are not watched before then. */
   let observer: Observer | undefined;
 
   const deletePods = async (clusterObserver: Observer, member: Member) => {
@@ -96,8 +96,8 @@ export async function runReplicaController(options: ReplicaControllerOptions, si
     );
 
   /**
-   * Whether the cached copy of every volume in the group is up to date. This check is needed because the plan depends
-   * on all of the group's replica records, but a compare-and-swap checks only the record that it writes.
+   * Whether the informer cache has the latest version of every volume in the group. This check is needed because the
+   * plan depends on all of the group's replica records, but a compare-and-swap checks only the record that it writes.
    */
   const areCurrent = async (members: readonly Member[]) => {
     const latest = await Promise.all(members.map(({ name }) => client.get(persistentVolumeKind, { name })));

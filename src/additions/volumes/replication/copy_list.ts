@@ -17,7 +17,10 @@ export interface CopyRow {
   readonly ageMs?: number | undefined;
   /** The path on the node at which the replaced data can be read. */
   readonly path?: string | undefined;
-  /** The reason why a node that used to serve the volume cannot preserve its old data as a snapshot. */
+  /**
+   * Why the node cannot convert its outdated data to a snapshot. Set only on a node that used to serve the volume. Such
+   * data is called "stranded".
+   */
   readonly problem?: string | undefined;
 }
 

@@ -40,7 +40,8 @@ export function readGroupStatus(
 
 /** Returns the reason why a node cannot be the standby (store copies of the volumes), or undefined if it can. */
 export function whyCannotBeStandby(node: string, statuses: readonly CopyStatus[] | "unreachable"): string | undefined {
-  // `unsupported` is set if the node cannot use btrfs. `stranded` is set if old data of the volume is in the way.
+  // `unsupported` is set if the node cannot use btrfs. `stranded` is set if the node still has outdated writable data
+  // that it cannot convert to a snapshot.
   const [problem] =
     statuses === "unreachable"
       ? ["it does not respond, or cannot read its pool"]

@@ -1,4 +1,7 @@
-/** Applies deletions and undeletes of replicated volumes that this node missed, for example while it was down. */
+/**
+ * Updates this node's files for replicated volumes that were deleted or undeleted without the node noticing, for
+ * example while it was down. The files of a deleted volume go to the node's trash, and an undelete brings them back.
+ */
 import { describeError } from "../../../env/log.ts";
 import { nodeKind } from "../../../kinds/core/node.ts";
 import type { PersistentVolume } from "../../../kinds/core/persistent_volume.ts";

@@ -16,8 +16,8 @@ export interface GroupSnapshotEffects {
   /** The kubelet's directory of pods. */
   readonly podsDir: string;
   /**
-   * Whether the pod is already frozen by fencing, which stops its writes when the node's volume lease expires. Such a
-   * pod is not paused again, because with cgroups v1 Docker could not resume its containers.
+   * Whether the pod is fenced: frozen because the node's lease on the volume expired. The containers of a fenced pod
+   * are not paused, because Docker could not resume them on cgroups v1.
    */
   readonly isFenced?: (podUid: string) => boolean;
 }
@@ -54,7 +54,7 @@ export async function snapshotTogether(
   try {
     await pool.sync();
     const containersBefore = await containersOf(effects, specs);
-    // `isAtRest` means that no container can write: each is stopped or already frozen by fencing.
+    // If pausing is unnecessary or unavailable, take the snapshots directly, and then verify that nothing was written.
     if (containersBefore.isAtRest || freezer === undefined) {
       const snapshots = await takeAll();
       for (const { volume, name } of specs)
@@ -72,8 +72,8 @@ export async function snapshotTogether(
 }
 
 /**
- * Returns the containers that use the volumes. It finds them through the marker files that the kubelet writes for each
- * pod, which also exist for a pod that was force-deleted from the API.
+ * Returns the containers that use the volumes. It reads the kubelet's per-pod marker files instead of the API, so that
+ * it also finds the containers of force-deleted pods.
  */
 async function containersOf(
   { runtime, files, podsDir, isFenced }: GroupSnapshotEffects,

@@ -18,6 +18,7 @@ type Volume = Observed<PersistentVolume>;
 export interface Member {
   readonly name: string;
   readonly volume: Volume;
+  /** The replica record: the volume's replication state, which is stored in an annotation. */
   readonly record: ReplicaRecord;
 }
 
@@ -67,7 +68,10 @@ export function replicaGroupOf(inventory: readonly Item[], volumeName: string): 
   };
 }
 
-/** Returns why the group cannot run on `nodeName`, if it also uses unreplicated data on another node. */
+/**
+ * Returns a message if the group's workloads also use unreplicated data on another node, and so cannot run on
+ * `nodeName`.
+ */
 export function whyPinned({ items }: Pick<Group, "items">, nodeName: string): string | undefined {
   const pinnedItem = items.find(({ volume, node, path }) => {
     if (node === undefined || node === nodeName) return false;
@@ -82,8 +86,8 @@ export function whyPinned({ items }: Pick<Group, "items">, nodeName: string): st
 
 /**
  * Returns the volumes that are snapshotted and copied together with the given volume, sorted by name. Returns undefined
- * until all of them have the same group and standby, and none is being promoted or in conflict, because copying only
- * some would replace the standby's last consistent set of copies.
+ * if any volume is not ready: its group or standby differs, or its state is Promoting or Conflict. Nothing may be
+ * copied then, because copying only some volumes would overwrite the standby's last consistent set of copies.
  */
 export function volumesCopiedWith(subject: Member, find: (name: string) => Volume | undefined): Member[] | undefined {
   const { group, holder, standby } = subject.record;

@@ -1,7 +1,7 @@
 /**
- * A volume's lineage records which replication snapshots its current data descends from. It distinguishes a copy that
- * is merely old from a copy that contains writes that the current data lacks. The lineage is stored on the same file
- * system as the data, so the two stay consistent if the disk is restored from an older image.
+ * A volume's lineage records which replication snapshots ("copies") its current data descends from. A copy in the
+ * lineage is just an older state of the data. Any other copy may contain writes that exist nowhere else. The lineage is
+ * stored on the same file system as the data, so the two stay consistent if the disk is restored from an older image.
  */
 import { z } from "zod";
 import type { Pool } from "../pool/pool.ts";
@@ -23,8 +23,8 @@ export type Lineage = z.infer<typeof Lineage>;
 
 type SnapshotPosition = Pick<Copy, "epoch" | "takenAtMs">;
 /**
- * The maximum number of spans to store. Dropping older spans is safe: a snapshot that is in no span may have unique
- * writes, so it is never deleted automatically.
+ * The maximum number of spans to store. Dropping older spans loses no data, because a snapshot that is outside every
+ * span is never deleted automatically.
  */
 const maxSpans = 64;
 
@@ -33,8 +33,8 @@ export function descendsFrom({ spans }: Lineage, { epoch, takenAtMs }: SnapshotP
 }
 
 /**
- * Returns the lineage with a new snapshot. It extends the last span if that ends at `previousMs`, the time of the
- * caller's previous snapshot, and otherwise starts a new span.
+ * Returns the lineage with a new snapshot added. `previousMs` is the time of the caller's previous snapshot. If the
+ * last span ends at that time, the span is extended. Otherwise, a new span starts.
  */
 export function withSnapshot(lineage: Lineage, { epoch, takenAtMs }: SnapshotPosition, previousMs?: number): Lineage {
   const last = lineage.spans.at(-1);

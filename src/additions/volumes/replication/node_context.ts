@@ -19,8 +19,8 @@ export interface NodeContext {
   readonly events: Pick<EventRecorder, "report">;
   snapshotTogether(specs: readonly SnapshotSpec[]): Promise<Snapshot[]>;
   /**
-   * Returns the timestamp for the next "round" (a set of replication snapshots taken at one instant). It is the current
-   * time, but always later than `afterMs` and than every timestamp returned before.
+   * Returns the timestamp for the next "round" (a set of replication snapshots taken at one instant). The result is the
+   * current time, increased if necessary to exceed both `afterMs` and all earlier results.
    */
   nextRoundTimeMs(afterMs: number): number;
   /** Whether a container on this node uses the volume, or is about to. */

@@ -11,10 +11,7 @@ import type { Lineage } from "./lineage.ts";
 import { parseCopyName } from "./snapshot_names.ts";
 
 export interface PoolState {
-  /**
-   * The latest epoch in which this node's role for the volume was set. It is read from the epoch marker, a file in the
-   * pool.
-   */
+  /** The volume's epoch as this node last recorded it in the epoch marker, a file in the pool. */
   readonly epoch?: number | undefined;
   readonly hasData: boolean;
   readonly copies: readonly unknown[];
@@ -38,8 +35,8 @@ export type NodeAction =
  */
 export function describeDisagreement(record: ReplicaRecord, nodeName: string, pool: PoolState): string | undefined {
   const { epoch = 0, hasData } = pool;
-  // If a user has requested a promotion, they have chosen among all copies up to the epoch `afterEpoch`, so those
-  // copies are no longer a conflict.
+  // Do not report a conflict that a user has already resolved by requesting a new holder. `afterEpoch` is the highest
+  // epoch that any node had at the time of that request.
   if (epoch <= (record.requested?.afterEpoch ?? 0)) return undefined;
   if (epoch < record.epoch || (epoch === record.epoch && (!hasData || record.holder === nodeName))) return undefined;
   const roleText = hasData ? "held the volume" : "has a copy";
@@ -48,8 +45,8 @@ export function describeDisagreement(record: ReplicaRecord, nodeName: string, po
 
 /**
  * Returns a conflict message if another node's copy is newer than the holder's data. This happens, for example, after
- * the holder's disk was restored from an older image. An older copy is never a conflict: if it may have writes that the
- * holder lacks, it is preserved as a snapshot.
+ * the holder's disk was restored from an older image. An older copy is never a conflict, because any writes that only
+ * that copy has are preserved in a snapshot.
  */
 export function describeNewerCopy(
   holder: {
@@ -82,7 +79,8 @@ export function planNode(record: ReplicaRecord, nodeName: string, pool: PoolStat
   if (pool.epoch === undefined || pool.epoch > record.epoch) return "nothing";
   const hasDataOrCopies = pool.hasData || pool.copies.length > 0;
   if (pool.epoch < record.epoch && hasDataOrCopies) return "step down";
-  // Keep a former standby's copy until the new standby has a complete one, because until then it may be the only copy.
+  // Keep a former standby's copy until the new standby is up to date, because until then there may be no other copy. Up
+  // to date means that the state is Protected and `copiedAt`, which marks stalled copying, is unset.
   const isReplaced = record.standby !== nodeName && record.state === "Protected" && record.copiedAt === undefined;
   return isReplaced && hasDataOrCopies ? "remove copies" : "nothing";
 }

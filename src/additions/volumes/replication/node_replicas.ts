@@ -141,8 +141,9 @@ export class NodeReplicas {
   }
 
   /**
-   * Whether the node may renew its fencing lease on this volume. It may, unless replication is overdue while the record
-   * still says that the standby is up to date. If the lease expires, the volume's pods are frozen.
+   * Whether the node may renew its lease on this volume. Returns false if replication is overdue but the record still
+   * says that the standby is up to date. The lease then expires and the volume's pods are frozen, which limits the
+   * writes that a failover can lose.
    */
   mayRenew(name: string): boolean {
     const volume = this.#volumes.get(undefined, name);
@@ -190,8 +191,8 @@ export class NodeReplicas {
   }
 
   /**
-   * Returns the volumes that this node snapshots and copies together with this one, or undefined if it does not copy
-   * the volume now.
+   * Returns the group of volumes that this node snapshots and copies together with the volume `name`. Returns undefined
+   * if this node is not the holder, or if the group is not ready to be copied.
    */
   #volumesCopiedWith(name: string): Member[] | undefined {
     const find = (each: string) => this.#volumes.get(undefined, each);
@@ -275,6 +276,7 @@ export class NodeReplicas {
     await recoverUndeletedVolume(context, cached);
     const members = this.#volumesCopiedWith(name);
     if (members !== undefined)
+      // If the group has changed since its volumes were locked, reconcile again immediately.
       return members.map((member) => member.name).join() === lockedNames.join() ? this.#send(members, signal) : 0;
     this.#senders.delete(name);
     const state = await this.#poolState(name);
@@ -319,8 +321,8 @@ export class NodeReplicas {
         await this.#markConflict(name, (record) => describeDisagreement(record, context.nodeName, state));
         return undefined;
       case "take over":
-        // Skip the cross-node check in `beforeMount`, because the promotion has already done it, and the former holder
-        // may be dead.
+        // Mark the epoch as verified, so that `beforeMount` does not query the other nodes. The promotion to holder has
+        // already checked their data, and the former holder may be dead.
         this.#verifiedEpochs.set(name, member.record.epoch);
         return (await takeOver(context, member)) ? undefined : takeOverPollMs;
       case "step down":

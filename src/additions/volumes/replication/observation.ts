@@ -17,13 +17,16 @@ export interface NodeState {
   /** How long this leader has seen the node's Ready condition as Unknown. Undefined if the condition is not Unknown. */
   readonly readyUnknownForMs: number | undefined;
   /**
-   * The estimated time since the node failed, which includes the time until its Ready condition became Unknown.
-   * Meaningful only if `readyUnknownForMs` is set.
+   * The estimated time since the node failed. It includes the delay before the failure was detected. Meaningful only if
+   * `readyUnknownForMs` is set.
    */
   readonly sinceFailureMs: number;
   /** How long the node has been cordoned or not ready. */
   readonly unavailableForMs: number;
-  /** Why the group's workloads cannot run on the node, if they cannot. Being cordoned or not ready does not count. */
+  /**
+   * Why the group's workloads cannot run on the node, ignoring whether it is cordoned or not ready. Undefined if they
+   * can.
+   */
   readonly unschedulableReason: string | undefined;
   /** How long `unschedulableReason` has been set. */
   readonly unschedulableForMs: number;
@@ -52,7 +55,7 @@ export interface Observation {
   readonly nowMs: number;
   /** The cluster's nodes, with the best standby candidate first. */
   readonly nodes: readonly NodeState[];
-  /** The estimated time since each deleted node failed. It has only the nodes whose deletion this leader saw. */
+  /** The estimated time since each deleted node failed. A node is listed only if this leader observed its deletion. */
   readonly deletedNodes?: ReadonlyMap<string, Pick<NodeState, "sinceFailureMs">>;
   /**
    * Whether the cluster keeps its quorum if one server fails: it has at least three voting members, or an external
@@ -60,8 +63,8 @@ export interface Observation {
    */
   readonly toleratesServerFailure: boolean;
   /**
-   * The results of the queries that earlier plans requested, by node and volume. "unreachable" if the node did not
-   * respond.
+   * The status of each copy, by node and then by volume. A node is listed only after a "query" plan has asked for it.
+   * The value is "unreachable" if the node did not respond.
    */
   readonly statuses: ReadonlyMap<string, ReadonlyMap<string, CopyStatus> | "unreachable">;
 }
@@ -88,7 +91,10 @@ export const nodeOf = ({ nodes }: Observation, name: string | undefined) => node
 export const isAvailable = (node: NodeState | undefined) => node?.isReady === true && !node.isCordoned;
 export const titlesOf = (members: readonly MemberState[]) => members.map(({ title }) => title).join(", ");
 
-/** Returns a plan that sets fields in each volume's record, or undefined if that would change nothing. */
+/**
+ * Returns a plan that sets fields in each volume's record, or undefined if that would change nothing. `fieldsOf`
+ * returns false to leave a record unchanged.
+ */
 export function planRecordUpdate(
   members: readonly MemberState[],
   fieldsOf: (record: ReplicaRecord, member: MemberState) => Partial<ReplicaRecord> | false,

@@ -45,13 +45,14 @@ interface History {
   /** Identifies one version of the volume's replication state (its `record`). */
   readonly version: string;
   readonly changedAtMs: number;
+  /** Whether the holder has enabled automatic failover, which is called "arming" the volume. */
   readonly isArmed: boolean;
   /**
-   * When the holder enabled automatic failover ("armed" the volume), if this leader saw it happen. The holder was still
-   * running then, so this limits how long ago it can have failed.
+   * When the holder armed the volume. Set only if this leader observed the change. The holder was still running then,
+   * so any failure happened later.
    */
   readonly armedAtMs: number | undefined;
-  /** For each node that cannot run the group's workloads, the time at which that started. */
+  /** The time since which each node has been unable to run the group's workloads, by node name. */
   readonly unschedulableSinceMs: Map<string, number>;
 }
 
@@ -67,7 +68,10 @@ export class Observer {
   readonly #histories = new Map<string, History>();
   readonly #readyUnknownSinceMs = new Map<string, number>();
   readonly #unavailableSinceMs = new Map<string, number>();
-  /** For each deleted Node, when it became unreachable or else was deleted, by the monotonic clock. */
+  /**
+   * The monotonic time at which each deleted Node became unreachable. If the Node was still reachable, this is the time
+   * of its deletion.
+   */
   readonly #deletedNodeLostAtMs = new Map<string, number>();
 
   /** Calls `enqueue` for each volume whose plan may have changed. */

@@ -24,8 +24,8 @@ export const CopyStatus = z.object({
   /** Snapshots that preserve data that a failover or a rollback replaced. */
   kept: z.array(z.object({ name: z.string(), createdAtMs: z.number(), path: z.string() })),
   /**
-   * The snapshots that the node's data descends from. Absent if the node runs an older Wherry release. Such a node also
-   * does not retain a consistent set of snapshots for volumes that are used together.
+   * The snapshots that the node's data descends from. Absent if the node runs an older Wherry release. The holder uses
+   * this to recognize such a release, which cannot keep the copies of several volumes consistent with each other.
    */
   lineage: Lineage.optional(),
   /**
@@ -65,16 +65,16 @@ const SyncRequest = z.object({
   /** The earlier snapshots that this snapshot descends from. */
   lineage: Lineage.optional(),
   /**
-   * An earlier copy that the standby must keep, because it belongs to the last complete set of copies of the volume's
-   * group (the volumes that the same pods use).
+   * The name of an earlier copy that the standby must keep. Volumes that the same pods use form a group, and are sent
+   * one by one. Until all have arrived, only their earlier copies are consistent with each other.
    */
   retain: Name.optional(),
 });
 export type SyncRequest = z.infer<typeof SyncRequest>;
 
 /**
- * Asks the standby to store a snapshot. The standby downloads the snapshot from the holder unless it already has it,
- * and responds once it is on disk. It responds with 409 if the sender is not the holder, 422 if the stream could not be
+ * Asks the standby to store a snapshot. The standby downloads the snapshot from the holder if necessary, and responds
+ * once the snapshot is on disk. It responds with 409 if the sender is not the holder, 422 if the stream could not be
  * applied, and 507 if there is no space.
  */
 export const syncCopy: Operation<SyncRequest, null> = {
@@ -84,7 +84,10 @@ export const syncCopy: Operation<SyncRequest, null> = {
   result: z.null(),
 };
 
-/** Asks the holder to snapshot the volume's group and copy it to the standby now. It does not wait for the copy. */
+/**
+ * Asks the holder to start a "round" now: to snapshot all volumes of the group and copy the snapshots to the standby.
+ * The holder responds without waiting for the round.
+ */
 export const startRound: Operation<{ volume: string }, null> = {
   name: "replica-round",
   allowed: "admins",

@@ -11,9 +11,14 @@ import type { CopyStatus } from "./operations.ts";
 import { planGroup, planPod, replaceStandbyAfterMs } from "./plan.ts";
 
 const copiedAt = "2026-01-01T00:00:00Z";
-// By default, node "a" is the holder (it serves the volume) and node "b" is the standby (it stores the copy). "Armed"
-// means that automatic failover is enabled. A "group" is the volumes that the same pods use. `isOnHold` is unrelated to
-// the holder: it means that an operation, such as a restore, has put the volume on hold.
+// A replica record is a volume's replication state. The tests use these terms:
+// - holder: the node that serves the volume (by default "a")
+// - standby: the node that stores the copy (by default "b")
+// - epoch: a counter that increases whenever the holder changes
+// - armed: automatic failover is enabled
+// - Protected, Behind: the standby's copy is current, or is too old
+// - group: the volumes that the same pods use
+// - on hold: blocked by an operation such as a restore (unrelated to the holder)
 const baseRecord: ReplicaRecord = { ...firstReplicaRecord("a", 0), standby: "b", state: "Protected", armed: true };
 const standbyStatus: CopyStatus = {
   epoch: 1,
@@ -136,6 +141,7 @@ test("a server without btrfs does not become the standby", () => {
 test("deletes old pods after a promotion, and force-deletes them on a lost node", () => {
   const record = { ...baseRecord, holder: "b", promotion: { from: "a", at: copiedAt, kind: "automatic" } } as const;
   const pod = { nodeName: "a", createdAtMs: 0, isTerminating: false };
+  // The last argument of `planPod` is whether the pod's node is lost.
   expect([planPod(record, pod, true), planPod(record, pod, false)]).toEqual(["force", "delete"]);
   expect(planPod(record, { ...pod, nodeName: "b" }, false)).toBeUndefined();
   expect(planPod(record, { ...pod, createdAtMs: Date.parse(copiedAt) + 1000 }, true)).toBeUndefined();
@@ -201,7 +207,8 @@ test("a group is promoted from its newest set of snapshots taken at the same ins
   const { data = {}, wal } = failOver(withCopies("copy-1-05", "copy-1-06"), withCopies("copy-1-05"));
   for (const record of [data, wal]) expect(record).toMatchObject({ holder: "b", promotion: { snapshot: "copy-1-05" } });
   expect(plannedRecords({ data, wal: { state: "Fencing" } }, {})).toMatchObject({ wal: wal ?? baseRecord });
-  // An older Wherry release snapshots each volume separately, so equal times do not prove the same instant.
+  // These times lack the leading zero that marks snapshots taken together. An older Wherry release creates such names,
+  // and snapshots each volume separately. So there is no failover, although the times are equal.
   expect(failOver(withCopies("copy-1-5"), withCopies("copy-1-5")).data).toMatchObject({ state: "Behind", epoch: 1 });
 });
 

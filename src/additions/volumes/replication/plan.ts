@@ -64,8 +64,8 @@ function planForHolder(observation: HolderObservation): Plan {
   if (records.some(({ state }) => state === "Promoting")) return wait;
   const conflict = records.find(({ state }) => state === "Conflict");
   if (conflict !== undefined) {
-    // Spread the conflict to the group's other volumes. A record without a group was just written by a restore, and is
-    // skipped.
+    // Spread the conflict to the group's other volumes. Skip records without a `group` field, because those volumes
+    // have just been restored.
     const isAffected = ({ state, group }: ReplicaRecord) =>
       state !== "Conflict" && group !== undefined && isSameGroup(group, conflict.group);
     const fields = { state: "Conflict", reason: conflict.reason, requested: undefined, copiedAt: undefined } as const;
@@ -81,8 +81,8 @@ function planForHolder(observation: HolderObservation): Plan {
 }
 
 /**
- * Updates the `group` field in the records. The group is defined by the pods that use its volumes, and a switchover or
- * failover deletes those pods. So no volume is removed from the group while either is in progress.
+ * Updates the `group` field in the records. Volumes are removed from the group only if `mayRemoveVolumes` is set. It
+ * must not be set during a switchover or failover, because those operations delete the pods that define the group.
  */
 function planGroupUpdate({ members, holderVolumes }: HolderObservation, isStable: boolean): Plan | undefined {
   const allNames = groupField(members.map(({ name }) => name));
@@ -95,8 +95,9 @@ function planGroupUpdate({ members, holderVolumes }: HolderObservation, isStable
 }
 
 /**
- * Returns the node to which a group should move if its volumes are on different nodes. Returns undefined after a
- * promotion that may have lost data, because then only a user may decide to use the volumes together.
+ * Chooses the node on which to bring together a group that is split across nodes. Returns undefined if any volume last
+ * moved by a failover or a user's promotion. That volume may have lost writes, so a user must decide whether it is
+ * still consistent with the others.
  */
 function consolidationNodeOf(observed: Observation): string | undefined {
   const { members } = observed;
@@ -147,8 +148,8 @@ function planLiveHolder(observation: HolderObservation, holder: NodeState): Plan
     canRunWorkloads(standby) &&
     !holderVolumes.some(({ isOnHold }) => isOnHold) &&
     records.every((record) => record.standby === standbyName && withoutSwitching(record.state) === "Protected");
-  // When starting or cancelling a switchover, write the first volume's record before the others, because the holder
-  // commits the switchover in that record.
+  // The order of `holderVolumes` matters when a switchover starts or is cancelled. The first volume's record must be
+  // written first, because the holder commits the switchover by updating that record.
   if (shouldSwitch) return planRecordUpdate(holderVolumes, () => ({ state: "Switching", requested })) ?? wait;
   if (isSwitching) return planRecordUpdate(holderVolumes, ({ state }) => ({ state: withoutSwitching(state) })) ?? wait;
 
@@ -246,7 +247,8 @@ export function planPod(record: ReplicaRecord, pod: VolumePod, isNodeLost: boole
   // scheduler, so its controller would keep re-creating it there.
   if (promotion === undefined || state === "Conflict" || pod.createdAtMs > Date.parse(promotion.at)) return undefined;
   if (pod.nodeName !== holder) return isNodeLost ? "force" : gracefulAction;
-  // A "chosen" promotion uses data that the user selected, which may replace the data that this pod is using.
+  // Delete a pod on the holder only if its data is about to be replaced by a snapshot that the user selected (a
+  // "chosen" promotion).
   const replacesData = state === "Promoting" && promotion.kind === "chosen" && promotion.snapshot !== undefined;
   return replacesData ? gracefulAction : undefined;
 }

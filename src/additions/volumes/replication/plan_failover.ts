@@ -3,9 +3,9 @@
  *
  * Volumes that the same pods use fail over together, as a group. The holder is the node that serves them, and the
  * standby stores their copy. A promotion makes another node the holder. Before a promotion, the old holder is fenced:
- * the planner waits until it must have stopped writing. A "record" is a volume's replication state, which is stored in
- * an annotation of its PersistentVolume. Its state is Protected while the standby's copy is current, and Behind if the
- * copy is too old.
+ * the planner waits long enough to be sure that the old holder has stopped writing. A "record" is a volume's
+ * replication state, which is stored in an annotation of its PersistentVolume. Its state is Protected while the
+ * standby's copy is current, and Behind if the copy is too old.
  */
 import { formatTime } from "../../../kinds/meta/timestamp.ts";
 import { fencingMs, type ReplicaRecord } from "../../../kinds/storage/replicated.ts";
@@ -99,8 +99,8 @@ export function planLostHolder(observation: HolderObservation): Plan {
 }
 
 /**
- * Sets `copiedAt`, the time of the standby's copy. Working replication leaves that field unset to avoid writes to the
- * cluster store, so it must be filled in once the holder is lost.
+ * Sets `copiedAt`, the time of the standby's copy. While replication is healthy, the holder leaves that field unset to
+ * avoid writes to the cluster store. So the leader fills it in once the holder is lost.
  */
 function planCopyTimeUpdate(observation: HolderObservation, sinceFailureMs: number): Plan | undefined {
   const { holderVolumes, nowMs } = observation;
@@ -171,6 +171,8 @@ export function planRequestedPromotion(
   request: NonNullable<ReplicaRecord["requested"]>,
 ): Plan {
   const { members, holderVolumes, nowMs } = observation;
+  // `afterEpoch` is the highest epoch that any node had at the time of the request. `allowMixed` permits data from
+  // different instants.
   const { node, snapshot, afterEpoch = 0, allowMixed = false } = request;
   const statuses = statusesOn(observation, node);
   if (statuses === undefined) return { action: "query", node };
@@ -202,6 +204,7 @@ export function planRequestedPromotion(
     snapshot === undefined &&
     movingVolumes.every(({ record }) => record.standby === node) &&
     movingVolumes.some(({ record }) => afterEpoch <= record.epoch);
+  // A "kept" source is a snapshot of replaced data that the user selected. A "copy" source is a replication snapshot.
   const snapshots = sources
     .filter((source) => source !== undefined)
     .map((source) =>

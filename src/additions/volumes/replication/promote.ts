@@ -73,6 +73,7 @@ export async function preparePromotion(
   if (statuses.length < membersOnHolder.length)
     throw new Error(`node ${node} does not respond, so it cannot take over; start it first`);
   const { sources, isOneInstant } = sourcesOn(statuses, choice.snapshot);
+  // A user can select only a "kept" snapshot, which preserves data that an earlier failover or rollback replaced.
   if (choice.snapshot !== undefined && sources[0]?.kind !== "kept")
     throw new Error(`node ${node} has no kept data named ${JSON.stringify(choice.snapshot)}; ${copiesHint}`);
   const holderHasAllData = membersOnHolder.every(
@@ -128,7 +129,10 @@ export async function preparePromotion(
  */
 const repeatedRequestWindowMs = 10 * 60_000;
 
-/** Returns the volume's new holder if a recent promotion of its group has already moved it and that node is running. */
+/**
+ * Returns the volume's new holder if the volume was recently promoted together with its group (the volumes that the
+ * same pods use). Returns undefined otherwise, or if the new holder is not running.
+ */
 export async function alreadyPromotedTo(
   reader: StatusReader,
   volume: Observed<PersistentVolume>,

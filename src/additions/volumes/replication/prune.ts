@@ -13,8 +13,8 @@ export interface PruneOptions {
 }
 
 /**
- * Deletes a volume's old copies. A copy that may have writes that the newer data lacks is renamed to a "kept-" snapshot
- * instead, which only a user can delete.
+ * Deletes a volume's old copies. If a copy may contain writes that are missing from the newer data, it is renamed to a
+ * "kept-" snapshot instead. Only a user can delete such a snapshot.
  */
 export async function pruneCopies(
   { pool, log }: Pick<NodeContext, "pool" | "log">,

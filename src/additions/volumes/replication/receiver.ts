@@ -21,7 +21,7 @@ export function isAddressedTo(nodeName: string, request: SyncRequest, record: Re
 
 /**
  * Whether the new snapshot descends from `copy`. An older Wherry release sends no lineage (list of ancestors). In that
- * case, every copy up to the parent of the incremental stream counts as an ancestor.
+ * case, the ancestors are the incremental stream's parent snapshot and all older copies.
  */
 function isAncestor(copy: Copy, { lineage, parent, snapshot }: SyncRequest, wasPresent: boolean): boolean {
   if (lineage !== undefined) return descendsFrom(lineage, copy);

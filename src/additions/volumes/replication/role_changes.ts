@@ -83,8 +83,8 @@ async function installData(context: NodeContext, member: Member): Promise<boolea
   const { name, volume, record } = member;
   const { kind, snapshot } = record.promotion ?? {};
   const hasData = await pool.hasData(name);
-  // Keep existing data, unless the user selected a "kept-" snapshot to replace it (a "chosen" promotion). The data was
-  // either created by an interrupted call of this function, or is itself what the user selected.
+  // Keep existing data, unless the user selected a "kept-" snapshot to replace it (a "chosen" promotion). Existing data
+  // is already correct: either an interrupted call of this function created it, or the user chose to continue from it.
   if (hasData && !(kind === "chosen" && snapshot?.startsWith(snapshotPrefixes.kept))) return true;
   if (hasData && (await context.isInUse(name))) return false;
   const copies = await copiesOf(pool, name);
@@ -121,6 +121,8 @@ async function readFollowers({ client }: NodeContext, { promotion }: ReplicaReco
  */
 async function cancelInterruptedRollback(context: NodeContext, { name, volume, record }: Member): Promise<void> {
   const { events, log, nodeName } = context;
+  // A "hold" is an annotation that blocks pods from using the volume during an operation. It is unrelated to the
+  // holder.
   const hold = holdOf(volume);
   const from = record.promotion?.from;
   if (hold?.operation !== "rollback" || from === nodeName) return;
@@ -160,8 +162,8 @@ export async function stepDown(context: NodeContext, member: Member): Promise<bo
     // The user chose older data, so preserve every copy. They may be all that is left of the former holder's data.
     await pruneCopies(context, name, { namesToKeep: [], replacedAtMs: clock.now(), descendsFrom: () => false });
   }
-  // Update the marker last, because live data with the current epoch on a node other than the holder is reported as a
-  // conflict.
+  // Update the marker last. If this node had the current epoch while it still had live data, it would look like a
+  // second holder, and a conflict would be reported.
   await pool.writeEpoch(name, record.epoch);
   return true;
 }

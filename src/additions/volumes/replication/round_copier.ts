@@ -26,6 +26,7 @@ export interface ConfirmedRound {
 
 interface VolumeState {
   readonly volume: string;
+  /** A counter that increases whenever the holder changes. */
   readonly epoch: number;
   /** The volume's replication snapshots on this node, oldest first. */
   localCopies: readonly Copy[];
@@ -118,7 +119,7 @@ export class RoundCopier {
     const volumes = states.map(({ volume }) => volume);
     const statuses = await readGroupStatus(this.#context, this.#standby, volumes);
     this.standbyKeepsRounds = statuses.every(({ lineage }) => lineage !== undefined);
-    // Ignore volumes without a copy, which have just joined the group.
+    // Ignore volumes that have no copy on the standby, because they have just joined the group.
     const completeRoundSnapshots = newestRound(statuses.filter(({ copies }) => copies.length > 0))?.snapshots ?? [];
     for (const [index, state] of states.entries()) {
       const standbyCopies: CopyStatus["copies"] = statuses[index]?.copies ?? [];
@@ -181,7 +182,8 @@ export class RoundCopier {
       parent: isIncremental ? parent.name : undefined,
       ageMs: clock.monotonicMs() - atMs,
       lineage,
-      // The last volume completes the round, so the standby need not retain its earlier copy.
+      // The standby retains each volume's previous copy until the round is complete. Sending the last volume completes
+      // the round, so that volume has nothing to retain.
       retain: state === this.#volumeStates.at(-1) ? undefined : state.copyToRetain,
     };
     try {

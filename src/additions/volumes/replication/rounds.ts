@@ -1,6 +1,7 @@
 /**
- * Finds the newest complete round on a node. A round is a set of replication snapshots, taken at one instant, of all
- * volumes that the same pods use. Promotions and status reports both get the age of a copy from here.
+ * Finds the newest complete round on a node. Volumes that the same pods use are snapshotted together for replication,
+ * and one such set of snapshots is a "round". Both failovers and status reports use this module to compute the age of a
+ * node's copy.
  */
 import type { CopyStatus } from "./operations.ts";
 import { roundIdOf } from "./snapshot_names.ts";

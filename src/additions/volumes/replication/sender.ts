@@ -24,8 +24,8 @@ import { type ConfirmedRound, RoundCopier, StandbyIsNewerError } from "./round_c
 import { copiesOf } from "./snapshot_names.ts";
 
 /**
- * The state is set to Behind this long before `maxLoss` is reached, so that the write can commit in time. A late write
- * would force the node to let its fencing lease expire, which freezes the pods.
+ * The state is set to Behind this long before `maxLoss` is reached, so that the record update can commit in time. If
+ * the update is late, the node stops renewing its lease on the volume, and the pods are frozen.
  */
 const commitMarginMs = 5000;
 /** The poll interval while a switchover waits for the pods to stop. */
@@ -61,7 +61,7 @@ export class Sender {
   #isBehindCommitted = false;
 
   /**
-   * `members` must be sorted by name. The callback returns whether a restore or rollback currently blocks one of them.
+   * `members` must be sorted by name. `isBlockedByRestore` returns whether any member is being restored or rolled back.
    */
   constructor(context: NodeContext, members: readonly Member[], standby: string, isBlockedByRestore: () => boolean) {
     this.#context = context;
@@ -122,6 +122,7 @@ export class Sender {
     return deadlineMs - this.#context.clock.monotonicMs();
   }
 
+  /** Returns the time until copying counts as stalled. Unlike Behind, a stall only shows up in status reports. */
   #msUntilStalled(): number {
     return (this.#copier.confirmedRound?.atMs ?? this.#startedAtMs) + stallMs - this.#context.clock.monotonicMs();
   }
@@ -141,7 +142,8 @@ export class Sender {
     this.#nextRoundAtMs = clock.monotonicMs() + copyIntervalMs;
     const scheduleStatusWrite = (delayMs: number, write: () => Promise<void>) =>
       clock.schedule(Math.max(delayMs, quickRetryMs), () => {
-        // If Behind cannot be written, `isOverdue` makes the node stop renewing its lease.
+        // Errors are safe to ignore. If the state Behind cannot be written, `isOverdue` makes the node stop renewing
+        // its lease.
         if (anyProtected(members)) write().catch(() => undefined);
       });
     const statusTimers = [
@@ -187,8 +189,8 @@ export class Sender {
     const code = error instanceof StatusError ? error.code : undefined;
     if (code === 422 || code === 507) this.#failedTransfers++;
     this.#isStandbyFull = code === 507;
-    // Retry the first failures quickly, because the standby often has not yet seen the replica record that makes it the
-    // standby. Back off after failed transfers, which are expensive.
+    // Retry the first failures quickly, because a new standby often has not yet learned of its role. Back off after
+    // failed transfers, which are expensive.
     const retriesQuickly = this.#failedRounds < 4 && !this.#isStandbyFull;
     const doublings = Math.max(0, this.#failedTransfers - (this.#isStandbyFull ? 1 : 4));
     const retryMs = retriesQuickly ? quickRetryMs : copyIntervalMs * 2 ** doublings;
@@ -200,8 +202,8 @@ export class Sender {
     const nowMs = this.#context.clock.now();
     const fieldsOf = ({ group }: ReplicaRecord, { volume }: Member, index: number) => {
       const copy = copies[index];
-      // `idleCopy` tells the leader that an old snapshot is still current. Set it only when the snapshot's age nears
-      // `maxLoss`. Before that, the timestamp in its name shows that it is recent enough.
+      // `idleCopy` names a snapshot after which nothing was written, so that the leader may fail over to it despite its
+      // age. The field is needed only once the snapshot is almost `maxLoss` old.
       const isIdle = copy !== undefined && nowMs - copy.takenAtMs > this.#maxLossMs - commitMarginMs;
       return {
         copiedAt: this.#msUntilStalled() > 0 ? undefined : this.#confirmedAt(),
@@ -228,9 +230,9 @@ export class Sender {
   /** Makes the standby the holder and this node the standby, unless anything was written after the last round. */
   async #handOver({ copies }: ConfirmedRound): Promise<void> {
     const { pool, client, clock, log } = this.#context;
-    // The checks below are valid only while the records stay in Switching, because no pod can start in that state. The
-    // first record always leaves Switching before the others, so the write that commits the switchover only needs to
-    // check that the first record is unchanged.
+    // Read the latest records (the update changes nothing). The checks below stay valid while all records are in
+    // Switching, because no pod can start in that state. The first record always leaves Switching before the others. So
+    // it is enough to verify at commit time that the first record is unchanged.
     const records = await this.#updateRecords((record) => record);
     if (!records?.every(({ record }) => record.state === "Switching") || !(await this.#isUnused())) return;
     const snapshots = copies.map(({ name }) => name);
@@ -268,8 +270,8 @@ export class Sender {
     const isMarkedBehind = ({ record }: Member) =>
       record.state === "Behind" && !record.requested && !isNewlyFull(record) && (record.reason === reason || isRecent);
     if (cachedMembers?.every(isMarkedBehind)) return;
-    // Use the oldest local snapshot's time for the standby's copy, because that snapshot is deleted only after the
-    // standby has confirmed a newer one.
+    // If the time of the standby's copy is unknown, fall back to the time of the oldest local snapshot. That is a safe
+    // estimate, because this node deletes that snapshot only after the standby has confirmed a newer one.
     const [oldest] = await copiesOf(pool, this.#members[0]?.name ?? "").catch(() => []);
     const stored = await this.#updateRecords((record) => ({
       ...record,
@@ -287,8 +289,8 @@ export class Sender {
   }
 
   /**
-   * Applies `change` to each volume's record in order. Stops and returns undefined at the first record that this sender
-   * is no longer responsible for, or that is part of a promotion.
+   * Applies `change` to each volume's record in order. Stops and returns undefined if a volume's holder or standby has
+   * changed, or if the volume is in conflict or about to fail over.
    */
   async #updateRecords(change: (record: ReplicaRecord, member: Member, index: number) => ReplicaRecord) {
     const { client, clock, nodeName } = this.#context;

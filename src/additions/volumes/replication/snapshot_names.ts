@@ -1,7 +1,7 @@
 /**
- * Builds and parses the names of replication snapshots. A name has the form "copy-EPOCH-TIME", so that every node can
- * order the snapshots without other metadata. The epoch increases whenever the volume changes nodes. Snapshots of
- * several volumes that were taken at one instant form a round, and have the same time.
+ * Builds and parses the names of replication snapshots, which are called copies. A name has the form "copy-EPOCH-TIME",
+ * so that every node can order the snapshots without other metadata. The epoch increases whenever the volume changes
+ * nodes. Snapshots of several volumes that were taken at one instant form a round, and have the same time.
  */
 import type { Clock } from "../../../env/clock.ts";
 import { formatTime } from "../../../kinds/meta/timestamp.ts";
@@ -14,9 +14,9 @@ export interface Copy extends Snapshot {
 }
 
 /**
- * Returns the name of a replication snapshot. If the snapshot is part of a round, its time gets a leading zero. Without
- * that mark, unrelated snapshots from the same millisecond would look like a round. Older Wherry releases ignore the
- * zero.
+ * Returns the name of a replication snapshot. If the snapshot is part of a round, its time gets a leading zero. The
+ * zero distinguishes a round from unrelated snapshots that happen to have the same time. Older Wherry releases can
+ * still parse the name.
  */
 export const copyName = (epoch: number, takenAtMs: number, isPartOfRound = false) =>
   `${snapshotPrefixes.replication}${epoch}-${isPartOfRound ? "0" : ""}${Math.floor(takenAtMs)}`;
@@ -42,7 +42,8 @@ export const keptCopyName = ({ takenAtMs }: Copy) =>
   `${snapshotPrefixes.kept}copy-${compactTime(takenAtMs)}.${String(takenAtMs % 1000).padStart(3, "0")}`;
 
 /**
- * Returns a function that generates round timestamps: the current time, but strictly increasing and after `afterMs`.
+ * Returns a function that generates the timestamp for each new round. The function returns the current time, increased
+ * if necessary to exceed both `afterMs` and its previous result.
  */
 export function createRoundTimeSource(clock: Pick<Clock, "now">): (afterMs: number) => number {
   let lastMs = 0;

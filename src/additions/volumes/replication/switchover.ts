@@ -46,8 +46,9 @@ function describeProgress({ state, holder, standby, reason, requested }: Replica
 }
 
 /**
- * Waits until the volume has reached a later epoch than `epoch` and is usable again, and returns its replica record.
- * Throws if `failureReason` returns a reason, or if a state lasts too long. A timeout does not cancel the request.
+ * Waits until the volume's epoch exceeds `epoch` and the volume is usable again, and returns its record. Throws if
+ * `failureReason` returns a reason, or if the volume stays in one state for too long. A timeout does not cancel the
+ * requested move.
  */
 export async function waitForNextEpoch(
   { client, clock }: RecordReader,
@@ -90,6 +91,7 @@ async function whyCannotMove(
   volume: Observed<PersistentVolume>,
   { force = false }: MoveOptions,
 ): Promise<string | undefined> {
+  // A hold reserves the volume for another operation, such as a restore. It is unrelated to the holder node.
   const hold = holdOf(volume);
   if (hold !== undefined) return describeHold(hold);
   for (const pod of await podsOfVolume(client, volume)) {
@@ -157,7 +159,8 @@ async function moveMember(reader: RecordReader, member: Member, toNode: string, 
   if (updatedRecord === undefined) throw new Error(`volume ${name} no longer has a readable record`);
   const failureReason = (record: ReplicaRecord) =>
     record.requested?.node === toNode ? undefined : (record.reason ?? "the move was cancelled");
-  // If an earlier request already moved this volume, its epoch has already increased.
+  // If an earlier request has moved this volume, its epoch has already increased. Subtract 1 to avoid waiting for
+  // another increase.
   const epoch = updatedRecord.holder === toNode ? updatedRecord.epoch - 1 : updatedRecord.epoch;
   const { holder } = await waitForNextEpoch(reader, name, epoch, failureReason, options);
   if (holder !== toNode) throw new Error(`volume ${name} was taken over by node ${holder} during the move`);

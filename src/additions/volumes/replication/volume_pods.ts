@@ -4,8 +4,9 @@ import type { Pod } from "../../../kinds/core/pod.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 
 /**
- * Returns a pod's PVCs as "NAMESPACE/NAME". A finished pod has none, unless it is terminating. A terminating pod counts
- * because it stays forever if its node is lost, and a StatefulSet cannot replace it until it is gone.
+ * Returns a pod's PVCs as "NAMESPACE/NAME". Returns none for a finished pod, unless that pod is terminating.
+ * Terminating pods matter because they get stuck if their node is lost, which prevents a StatefulSet from replacing
+ * them.
  */
 export function claimKeysOf({ metadata, spec, status }: Observed<Pod>): string[] {
   const hasFinished = status.phase === "Succeeded" || status.phase === "Failed";

@@ -18,8 +18,8 @@ const pollMs = 250;
  * Waits until the standby has a round that was taken after this call. Returns undefined on success or if there is no
  * standby. Otherwise returns the reason for the failure.
  *
- * The caller must first release its holds (the annotations that block a volume during a restore or rollback), because a
- * group is not copied while one of its volumes has a hold.
+ * A restore or rollback locks its volumes with an annotation, called a hold. The caller must release those holds first,
+ * because a group is not copied while any of its volumes is locked.
  */
 export async function waitForRound(
   cluster: Pick<VolumeCluster, "client" | "caller" | "clock">,
@@ -51,13 +51,16 @@ export async function waitForRound(
 
 export interface ReplacedVolume {
   readonly volumeName: string;
+  /** The node that served the volume when its data was replaced. */
   readonly holder: string | undefined;
 }
 
 /**
- * Waits until the standby has the data that `operation` (a restore or rollback) has just written to a volume on the
- * node `holder`. Until then, a failover would bring the old data back. Throws if a failover has happened in the
- * meantime. Otherwise returns the result of `waitForRound`. Release the operation's holds first.
+ * Waits until the standby has the data that a restore or rollback has just written. Until then, a failover would bring
+ * the old data back. `operation` is the name to use in messages.
+ *
+ * Throws if a failover has already happened. Otherwise behaves like `waitForRound`, so the caller must release its
+ * holds first.
  */
 export async function waitForReplacement(
   cluster: Pick<VolumeCluster, "client" | "caller" | "clock">,

@@ -6,7 +6,10 @@ import { describeProgress } from "./progress.ts";
 
 const backupOnDay = (day: number, owner = "") => `wherry-2026110${day}T030000Z${owner}.tar.gz.age`;
 
-/** Runs `chooseBackup`. `clusters` maps each decryptable manual backup to the UID of the cluster that wrote it. */
+/**
+ * Runs `chooseBackup`. The name of a manual backup does not identify its cluster, so `clusters` maps such names to
+ * cluster UIDs. A manual backup that is not in the map cannot be decrypted.
+ */
 const choose = (files: string[], clusters: Record<string, string>, clusterUid?: string, at?: string) =>
   chooseBackup(
     { source: "/b", files, atMs: at === undefined ? undefined : Date.parse(at), clusterUid },

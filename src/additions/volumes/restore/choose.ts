@@ -28,12 +28,15 @@ export interface BackupQuery {
   readonly clusterUid: string | undefined;
 }
 
-/** How many archives to read to check that they are all from one cluster. Limited because each can take a second. */
+/**
+ * The maximum number of archives to read when checking that all backups are from one cluster. Reading an archive can
+ * take a second.
+ */
 const maxArchivesToCompare = 5;
 
 /**
- * Returns the cluster's newest backup that is not newer than `atMs`. If `source` has no backup of this cluster, returns
- * another cluster's backup, provided that all backups there belong to that one cluster.
+ * Returns the cluster's latest backup from `atMs` or earlier. If `source` has no backup of this cluster, falls back to
+ * the backups of another cluster. The fallback throws if there are several other clusters.
  */
 export async function chooseBackup(query: BackupQuery, reader: ArchiveReader): Promise<BackupChoice> {
   const { source, atMs, clusterUid } = query;

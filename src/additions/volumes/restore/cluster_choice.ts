@@ -27,7 +27,8 @@ const isNodeLocalVolume = ({ volume }: Item) =>
   (isReplicated(volume) || volume.spec.local !== undefined) &&
   volume.spec.volumeMode !== "Block";
 /**
- * Whether backups are meant to include the path. "invalid" means that they are, but that its settings have an error.
+ * Whether backups are meant to include this host path. This includes the action "invalid", which marks a path that
+ * should be saved but is misconfigured.
  */
 const isBackedUpPath = (item: Item) =>
   isPath(item) && (item.coverage.action === "save" || item.coverage.action === "invalid");
@@ -50,7 +51,7 @@ export function chooseClusterData(input: InventoryInput, contents: BackupContent
         const pathsOnNode = items
           .filter((other) => isPath(other) && other.node === node)
           .flatMap((other) => other.path ?? []);
-        // `keep` lists the other host paths inside this path, which its restore must leave unchanged.
+        // `keep` lists the other host paths that are nested in this path. Restoring this path must not change them.
         const keep = pathsOnNode.filter((other) => other !== path && isWithin(other, path));
         paths.push({ ...common, id, title, namespace, path, excludes, keep });
       }
@@ -91,9 +92,9 @@ export function describeSourceBackups({ volumes, paths }: Pick<ClusterPlan, "vol
 }
 
 /**
- * Returns the host paths that cannot be restored because of a collision: two nodes in the backup have the same path,
- * and both nodes are restored onto one node. Only one node's data is restored to that path: that of the node that keeps
- * its name, or else that of the first node.
+ * Returns the host paths that cannot be restored because they conflict. A conflict occurs if two nodes in the backup
+ * have the same path, and `successorOf` maps both to one target node. If one of the two is the target node itself, its
+ * data wins. Otherwise the first entry wins.
  */
 export function collidingPaths(paths: readonly PendingPath[], successorOf: (node: string) => string): PendingPath[] {
   return [...Map.groupBy(paths, ({ oldNode, path }) => `${successorOf(oldNode)}:${path}`).values()].flatMap(

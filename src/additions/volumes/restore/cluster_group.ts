@@ -84,16 +84,16 @@ interface Member {
   /** The volume as it will be on the group's node. Absent for a path. */
   readonly volume?: Volume;
   /**
-   * True if the node already has data for the member. An empty directory also counts, if the member is in no backup and
-   * its original node survived.
+   * True if the node already has data for the member. An empty directory counts as data only if the member has no
+   * backup and is still on its original host.
    */
   readonly hasData: boolean;
   /** Updates the API objects to describe the data that the node already has. The member keeps its hold. */
   adopt(): Promise<void>;
   stage(source: { repository: Repository; snapshot: Snapshot }, listener: RestoreListener): Promise<StagedMember>;
   /**
-   * Handles a member that has no data. Records the reason in its hold, or releases the hold if the member's pods cannot
-   * start without the data anyway.
+   * Handles a member that has no data. If its pods would start with an empty directory, keeps the hold and records the
+   * reason in it. Otherwise releases the hold.
    */
   leaveWithoutData(): Promise<void>;
   releaseHold(): Promise<void>;
@@ -172,8 +172,8 @@ export async function restorePendingGroup(context: GroupContext, group: PendingG
 
   const kept = members.filter(keepsExistingData);
   const toRestore = members.filter((member) => !keepsExistingData(member) && member.pending.snapshot !== undefined);
-  // Run this check even if the host appears to be new, because uninstalling Wherry removes the host's identity but
-  // keeps its volume data.
+  // Check for newer data even if the host appears to be new. It may be a reinstalled host: uninstalling Wherry removes
+  // the host's identity, but keeps its volume data.
   await checkNewerData(context, members, nodeName);
   for (const member of kept) await member.adopt();
   rejectIfMixed(kept, toRestore, nodeName);
@@ -245,7 +245,8 @@ async function chooseNode(context: GroupContext, group: PendingGroup, members: r
 }
 
 /**
- * Throws if a PVC was re-created after the backup and a node has its newer data, so that no pod starts on older data.
+ * Throws if a node has newer data from a PVC that was re-created after the backup. This prevents pods from starting on
+ * the backup's older data.
  */
 async function checkNewerData(context: GroupContext, members: readonly Member[], nodeName: string) {
   const problems: string[] = [];
@@ -273,8 +274,8 @@ async function checkNewerData(context: GroupContext, members: readonly Member[],
 }
 
 /**
- * If the trash has data of the member that is newer than the backup, stops that data from expiring and logs a warning.
- * This does not block the restore, because the user chose to delete, replace or move that data.
+ * Checks whether the trash has a newer version of the member's data than the backup has. If so, logs a warning and
+ * stops deleted data from expiring. The restore continues, because the user chose to delete, replace or move that data.
  */
 async function protectTrashedData(context: GroupContext, pending: Member["pending"]): Promise<void> {
   const { caller, log, signal } = context;
@@ -296,7 +297,7 @@ function ignoreOlderRelease(error: unknown): undefined {
   if (!(error instanceof StatusError && error.code === 501)) throw error;
 }
 
-/** Whether the item is in no backup, and stays on its original node, whose host survived. */
+/** Whether the item has no backup and is still on its original node and host. */
 const isUnsavedOnOriginalHost = (
   { snapshot, oldNode }: Member["pending"],
   { isSameHost }: Takeover,
@@ -356,7 +357,8 @@ async function pendingVolumes({ client, takeover }: GroupContext, group: Pending
     const current = await getIfExists(client, persistentVolumeKind, { name: pending.volume.metadata.name });
     if (current === undefined) continue;
     const hold = holdOf(current);
-    // A volume without a backup needs no hold, but its directory may exist on a node that was renamed.
+    // A volume that has no backup may have no hold either. Include it anyway if its node was replaced, because the new
+    // node may be the same host under another name and still have the directory.
     const mayHaveMoved =
       !needsHold(pending, takeover) &&
       !isReplicated(current) &&
@@ -379,9 +381,11 @@ async function pendingPaths({ client, takeover }: GroupContext, { paths }: Pendi
 }
 
 /**
- * If the group moves to this server because its original node was deleted, puts holds on its host paths here and pins
- * its workloads to this server. Returns false, and leaves the group's volumes held, if one of the paths is already used
- * by a workload from another node.
+ * Moves the group's host paths to this server if their original node was deleted: puts holds on the paths here, and
+ * pins their workloads to this server.
+ *
+ * Returns false if one of the paths is already used here for another node's data. The group's volumes then keep their
+ * holds.
  */
 async function takeOverPaths(
   context: GroupContext,
@@ -416,8 +420,8 @@ async function takeOverPaths(
 }
 
 /**
- * Throws if some members would keep their data while others are restored. Empty snapshots are ignored, because an empty
- * directory looks the same whether it survived or not.
+ * Throws if some members would keep their current data while others are restored from the backup. A member whose
+ * snapshot is empty does not count as restored, because its directory may be intact and simply empty.
  */
 function rejectIfMixed(kept: readonly Member[], toRestore: readonly Member[], nodeName: string): void {
   const present = kept.filter(({ pending }) => pending.snapshot !== undefined);
@@ -510,6 +514,7 @@ async function volumeMember(context: GroupContext, pending: PendingVolume, curre
   const isUnsavedOriginal = isUnsavedOnOriginalHost(pending, takeover, nodeName);
   const keepsLocation = isUnsavedOriginal || (nodeName === pending.oldNode && !isDockerfileVolume);
   const volume = keepsLocation ? pending.volume : await withDirectoryOnNode(context, pending.volume, nodeName);
+  // The pool is the node's storage for replicated volumes, and the epoch counts how often a volume has changed nodes.
   const { contains, epoch: poolEpoch } = await caller.call(
     nodeName,
     inspectTarget,
@@ -560,7 +565,7 @@ async function volumeMember(context: GroupContext, pending: PendingVolume, curre
 
 /**
  * Throws if a user's command took over the hold while the data was being downloaded, which can take hours. Pods may
- * have written newer data since then.
+ * have written newer data since then. Otherwise returns false, the `takeHold` result for a hold that already existed.
  */
 async function requireClusterRestoreHold(
   hold: Promise<VolumeHold | undefined>,

@@ -1,6 +1,6 @@
 /**
- * Chooses the node for a group of volumes (those that the same pods use) during a cluster restore, if no node has their
- * data yet. It runs the scheduler's checks to find out where the pods could run.
+ * Checks where to put a group of volumes during a cluster restore, when no node has their data yet. A group is the
+ * volumes that the same pods use. The scheduler's filters determine on which nodes those pods could run.
  */
 
 import { nodeKind, type Taint } from "../../../kinds/core/node.ts";
@@ -26,7 +26,10 @@ export interface PlacementProblem {
 }
 
 const startupTaint = /^node\.kubernetes\.io\/(not-ready|unreachable)$/;
-/** How long surviving nodes may take to rejoin. The first start after a restore marks all other nodes unreachable. */
+/**
+ * How long to wait for surviving nodes to rejoin. The wait is needed because the server marks all other nodes as
+ * unreachable when it first starts after a restore.
+ */
 const rejoinTimeoutMs = 120_000;
 
 /**

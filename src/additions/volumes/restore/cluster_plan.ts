@@ -16,8 +16,7 @@ const StringMap = z.record(z.string(), z.string());
 const Manifests = z.array(z.record(z.string(), z.unknown()));
 
 /**
- * The fields shared by volumes and paths. In a plan written by an older Wherry release, `snapshot` is the only optional
- * field that is set.
+ * The fields shared by volumes and paths. Older Wherry releases wrote none of the optional fields except `snapshot`.
  */
 const PendingItem = z.object({
   /** The node that had the item when the backup was taken. */
@@ -57,7 +56,9 @@ const PendingPath = PendingItem.extend({
 });
 export type PendingPath = z.infer<typeof PendingPath>;
 
-/** A node of the backup that is expected to rejoin, with its labels and its pods that have no controller. */
+/**
+ * A node in the backup that is expected to rejoin the cluster. `pods` lists its bare pods (those without a controller).
+ */
 const ExpectedNode = z.object({
   labels: StringMap,
   pods: Manifests,
@@ -66,7 +67,10 @@ const ExpectedNode = z.object({
 });
 
 export const ClusterPlan = z.object({
-  /** The version is 2 if the plan has paths, so that an older Wherry release does not silently ignore them. */
+  /**
+   * A plan with host paths has version 2, so that an older Wherry release rejects the plan instead of ignoring the
+   * paths.
+   */
   version: z.literal([1, 2]),
   /** The path or URL of the archive. */
   source: z.string(),
@@ -87,17 +91,17 @@ export const ClusterPlan = z.object({
     .object({
       /** This server's node name. */
       nodeName: z.string(),
-      /** True if this host was already that node before the restore. */
+      /** True if this host already ran the node `nodeName` before the restore. */
       isSameHost: z.boolean(),
       /** Maps every node of the backup to the node that takes its place. */
       nodeMap: StringMap,
-      /** The labels of replaced nodes that still have to be applied, by the name of the replacement node. */
+      /** The labels that still have to be copied from replaced nodes, keyed by the name of the replacement node. */
       labels: z.record(z.string(), StringMap),
       /** The manifests of pods that ran on replaced nodes and have no controller to re-create them. */
       pods: Manifests,
       /**
-       * The labels and controller-less pods of each node that is expected to rejoin. If the user deletes such a node
-       * instead, this server takes them over.
+       * The nodes that are expected to rejoin, by name. If the user deletes such a node instead, this server takes over
+       * its labels and bare pods.
        */
       expected: z.record(z.string(), ExpectedNode).default({}),
       /** The workloads that select a replaced node by name, and must be updated to select its replacement. */

@@ -32,8 +32,8 @@ export interface ClusterRestoreOptions extends VolumeCluster {
 const firstRetryMs = 1000;
 const longestRetryMs = 60_000;
 /**
- * The maximum backoff for a failed step. It is longer than the limit for a step that is only waiting, because a step
- * may download data for hours before it fails.
+ * The maximum backoff for a failed step. It is much longer than `maxPollIntervalMs`, because a retry is expensive: a
+ * step may download data for hours before it fails.
  */
 const longestFailureRetryMs = 900_000;
 
@@ -176,8 +176,9 @@ function stepsOf(context: Context): Step[] {
       reportProblem: (problem) => recordProblemInHolds(context, group, problem),
     }),
   );
-  // Add a step that waits for each node that is expected to rejoin. The plan file is removed after the last step, but
-  // it is needed to move the node's labels and pods here if the user deletes that node.
+  // Add a step that waits for each node that is expected to rejoin. These steps keep the plan file from being deleted
+  // too early. If the user deletes such a node, this server needs the plan to take over the node's labels and pods.
+  // `isNamed` means that a workload selects the node by name.
   const nodeSteps = Object.entries(takeover.expected)
     .filter(([, { labels, pods, isNamed }]) => isNamed || pods.length > 0 || Object.keys(labels).length > 0)
     .map(
@@ -191,8 +192,8 @@ function stepsOf(context: Context): Step[] {
 }
 
 /**
- * Returns `wanted`, or this server's node if `wanted` was expected to rejoin but the user has deleted it. Throws
- * NotReadyError if that node is not ready.
+ * Returns the name of the node to use, which is normally `wanted`. If the user has deleted `wanted` instead of letting
+ * it rejoin, returns this server's node. Throws NotReadyError if the resulting node is not ready.
  */
 async function resolveReadyNode({ client, takeover, unreadyNodes }: Context, wanted: string): Promise<string> {
   const wasDeleted =

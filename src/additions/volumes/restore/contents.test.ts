@@ -10,6 +10,10 @@ import { joinGroups, matchMembers, slotFor } from "./members.ts";
 
 const backupOnDay = (day: number) => `wherry-2026110${day}T030000Z.tar.gz.age`;
 const snapshot = (id: string, label: SnapshotLabel) => ({ id, time: "", root: "data", tags: tagsOf(label) });
+/**
+ * Builds a volume's snapshot. Its ID is the name, the day and the first letter of the consistency, such as "data2f". A
+ * "frozen" snapshot is consistent, because the pods were paused.
+ */
 const volumeSnapshot = (name: string, day: number, consistency: Consistency = "frozen", overrides = {}) =>
   snapshot(`${name}${day}${consistency[0]}`, {
     ...{
@@ -79,6 +83,7 @@ test("restores volumes that are used together from a backup that saved them at t
 
 test("a backup's manifest takes precedence over snapshot tags, and is checked only if needed", () => {
   const snapshots = [volumeSnapshot("data", 1), volumeSnapshot("data", 2)];
+  // A `gap` records why an item was not saved correctly.
   const failedManifest = { items: [{ id: "claim/shop/data", gap: { cause: "failed", reason: "full" } }] } as never;
   expect(idsOf(contentsOf(2, snapshots, new Map([[backupOnDay(2), failedManifest]])), oneVolume)).toEqual(["data1f"]);
   const damagedManifests = new Map([[backupOnDay(1), new BackupError("damaged")]]);
@@ -118,6 +123,7 @@ test("falls back to earlier backups for images that are in use and for dumps of 
 });
 
 test("the volume of an image's VOLUME path is matched by service and path, and does not displace a live volume", () => {
+  // A slot is the ID that ties a volume to one replica of a Compose service. `slots` maps PVC names to slots.
   const imageVolumes = (slots: Readonly<Record<string, string>>) => {
     const record = { namespace: "shop", project: "p", service: "db", path: "/state", node: "n1", dockerVolume: "v" };
     const claims = Object.keys(slots).map((name) => claim(name));

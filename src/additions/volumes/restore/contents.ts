@@ -67,7 +67,10 @@ export interface SavedImage {
 
 export interface ContentsSource {
   readonly path: string;
-  /** The archive. Its `manifest` is the archive's own metadata, and is not one of the `manifests` of saved data. */
+  /**
+   * The archive. `backup.manifest` is its general metadata. In contrast, `manifests` below lists the volume data that
+   * each backup saved.
+   */
   readonly backup: { readonly manifest: { readonly created: string } };
   readonly manifests?: Manifests | undefined;
   readonly lacksKeyFile?: boolean | undefined;
@@ -136,8 +139,8 @@ export class BackupContents {
     const copies = new Map(items.map((item) => [item, this.#snapshots.filter((saved) => this.#isUsable(item, saved))]));
     const copiesInBackup = (backup: string) =>
       [...copies.values()].flatMap((all) => all.find(isFromBackup(backup)) ?? []);
-    // Prefer the backup that has the most items. Consistency breaks ties, but only for several volumes. For a single
-    // volume, a recent inconsistent copy is more useful than an old consistent one.
+    // Prefer the backup that has the most items. If there are several items, break ties by consistency. If there is
+    // only one, the newest backup wins, because a recent inconsistent copy is more useful than an old consistent copy.
     const score = (members: readonly SavedSnapshot[]) =>
       members.length * 2 + Number(members.length > 1 && members.every(isGood));
     const backups = [...new Set(this.#snapshots.map(({ backup }) => backup))];
@@ -195,7 +198,10 @@ export class BackupContents {
     ];
   }
 
-  /** The newest earlier backup with data of the namespace, or of one claim in it. */
+  /**
+   * The newest earlier backup with data of the namespace, or of one claim in it. `claim` may also be an absolute host
+   * path.
+   */
   earlierBackupWith(namespace: string, claim?: string): string | undefined {
     return this.#snapshots.find(({ snapshot: { label }, backup }) => {
       if (backup === this.#backup) return false;
@@ -217,7 +223,8 @@ export class BackupContents {
   }
 
   /**
-   * For a volume that no workload uses now, returns the group that it was last used in. Undefined if it was used alone.
+   * Returns the volumes and paths that a currently unused volume was last used with. Returns undefined if the volume is
+   * in use, or was last used alone.
    */
   formerGroupOf(item: Item): FormerGroup | undefined {
     if (item.claim === undefined || item.workloads.length > 0) return undefined;
@@ -226,7 +233,8 @@ export class BackupContents {
       const members = this.#entriesOf(backup)?.filter(({ group }) => group === entry.group) ?? [];
       if (members.length > 1) return { backup, members };
       const { consistency } = entry.snapshot ?? {};
-      // These two values show that a pod was using the volume, so the volume was last used alone.
+      // The volume had no other group members in this backup. "frozen" and "inconsistent" both mean that a pod was
+      // using it, so this was its last use, and the search can stop.
       if (consistency === "frozen" || consistency === "inconsistent") return undefined;
     }
     return undefined;

@@ -12,6 +12,7 @@ export interface RestoreContext extends VolumeCluster {
   warn(line: string): Promise<void>;
   /** Formats an error for the user. `failedAction` is put before the message. */
   formatError(error: unknown, failedAction?: string): string;
+  /** Creates a progress indicator with the given label. */
   progress(label: string): { show(progress: RestoreProgress): void; clear(): Promise<void> };
 }
 
@@ -25,8 +26,7 @@ export interface RestoreSource {
    */
   readonly repository: Repository | undefined;
   /**
-   * The manifests of this backup and the earlier ones, which list the saved volume data. Backups made by older Wherry
-   * releases have none.
+   * The lists of saved volume data, for this backup and for earlier backups. Older Wherry releases wrote no such lists.
    */
   readonly manifests?: Manifests | undefined;
   /**

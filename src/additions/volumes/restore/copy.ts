@@ -27,14 +27,17 @@ export function inNamespace({ plural, object }: RestorableObject, from: string, 
 }
 
 /**
- * The keys of pod volumes that are private to the pod or its namespace. PVCs are included, because a copied PVC never
- * binds to the original's volume.
+ * The volume types that are private to a pod or its namespace. PVCs count as private, because a copied PVC never binds
+ * to the original's volume. "name" is listed only to skip that field when looking for a volume's type.
  */
 const privateSources = new Set([
   ...["name", "configMap", "secret", "downwardAPI", "projected", "image", "gitRepo"],
   ...["emptyDir", "ephemeral", "persistentVolumeClaim"],
 ]);
-/** Host paths that hold no workload data, although many Compose files mount them without ":ro". */
+/**
+ * Host paths that are safe to share even if they are mounted writable. They hold no workload data, and many Compose
+ * files mount them without ":ro".
+ */
 const statelessPaths = /^\/etc\/(localtime|timezone)$|\.sock$/;
 
 /** Lists the pod's writable storage that is not namespaced, and that a copy would therefore share with the original. */
@@ -74,7 +77,10 @@ function asStoppedWorkload({
 }
 
 export interface CopiedObject {
-  /** Undefined if the object cannot be created without starting a pod. */
+  /**
+   * The object to create. Undefined if it must be skipped, because it would write to shared storage and cannot be
+   * created in a stopped state.
+   */
   readonly copy: RestorableObject | undefined;
   /** A warning to print after the object's name, such as "is scaled to zero, because ...". */
   readonly warning?: string;

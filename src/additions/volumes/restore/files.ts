@@ -1,4 +1,7 @@
-/** The file operations that a restore needs on a node. No method follows a symbolic link in the last part of a path. */
+/**
+ * The file operations that a restore needs on a node. If the last component of a path is a symbolic link, only
+ * `resolve` follows it.
+ */
 export interface RestoreFiles {
   kindOf(path: string): Promise<"directory" | "symlink" | "other" | undefined>;
   /** Lists a directory. Returns an empty list if it does not exist. */
@@ -21,7 +24,7 @@ export interface RestoreFiles {
   move(from: string, to: string): Promise<void>;
   /**
    * Moves the entries of `from` into `to`, and gives `to` the owner, mode and times of `from`. Then removes `from` and
-   * its empty parent.
+   * its parent directory, which must contain nothing else.
    */
   moveContents(from: string, to: string): Promise<void>;
   /** Renames these entries of the directory `from` into the directory `to`. It is not durable. */

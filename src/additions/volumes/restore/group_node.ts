@@ -20,7 +20,9 @@ import { repinnedFields } from "./repin.ts";
 export interface GroupNode {
   readonly node: string;
   readonly warning?: string;
-  /** An error message, set if the user chose this node but the workloads could only run on another one. */
+  /**
+   * An error message. Set only if the user chose this node, the workloads cannot run on it, and another node would fit.
+   */
   readonly rejection?: string;
 }
 
@@ -63,7 +65,7 @@ export class NodeChooser {
     return new NodeChooser(cluster, nodeMap, names, await readyNodes(cluster));
   }
 
-  /** Returns the node that `--map-node` maps this node to, or else the node itself if it is still in the cluster. */
+  /** Returns the node's `--map-node` target. An unmapped node is returned unchanged if it is still in the cluster. */
   successorOf(node: string | undefined): string | undefined {
     return mappedNode(this.#nodeMap, node ?? "") ?? this.#nodeNames.find((name) => name === node);
   }
@@ -79,8 +81,8 @@ export class NodeChooser {
   }
 
   /**
-   * Chooses one node for all members of a group that are not tied to a node. `namespace` is the one that the workloads
-   * will run in.
+   * Chooses a node for the group. Every member that has no fixed node is restored there. `namespace` is the namespace
+   * in which the workloads will run.
    */
   async chooseForGroup(members: readonly ChosenMember[], namespace: string): Promise<GroupNode> {
     const oldNode = members.flatMap(({ live, data }) => live?.node ?? data?.snapshot.label.node ?? [])[0] ?? "";
@@ -144,8 +146,8 @@ function workloadsOf(members: readonly ChosenMember[], namespace: string): Workl
   const names = new Set([...live].map(({ name }) => name));
   const saved = [...new Set(members.flatMap((member) => member.saved?.workloads ?? []))]
     .filter(({ name }) => !names.has(name))
-    // Keep the reference to the saved pod only when restoring into its original namespace. In another namespace, the
-    // restored workload runs beside the original pod, and cannot reuse that pod's resources.
+    // The placement check treats the resources of `pod` as free, because the workload replaces that pod. Omit `pod`
+    // when restoring into another namespace, because the original pod then keeps running.
     .map(({ pod, ...workload }) => ({
       ...workload,
       ...(pod && workload.namespace === namespace && { pod }),

@@ -1,6 +1,6 @@
 /**
- * Preserves the files that backups exclude when a volume is restored in place. It adds them to the staged data (the
- * restored copy that is about to replace the volume).
+ * Preserves a volume's excluded files (files that backups skip) during an in-place restore. They are added to the
+ * staged data, which is the restored copy that is about to replace the volume.
  */
 import { describeError } from "../../../env/log.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
@@ -20,8 +20,8 @@ export interface ExcludedFiles {
 }
 
 /**
- * Finds the excluded files to preserve, without changing anything. Throws if the backup has a file or link where the
- * volume has a directory with excluded files.
+ * Finds the excluded files to preserve, without changing anything. Throws if the parent directory of an excluded file
+ * is a regular file or a link in the backup.
  */
 export async function planExcluded(files: RestoreFiles, { liveRoot, stagedRoot, excludes, path }: ExcludedFiles) {
   const kept: string[] = [];
@@ -46,6 +46,7 @@ export async function keepExcluded(files: RestoreFiles, request: ExcludedFiles):
   const { kept, parents } = await planExcluded(files, request);
   if (kept.length === 0) return;
   try {
+    // Create the parent directories that the staged data lacks. `suffix` is a directory's path below the root.
     for (const { suffix } of parents.filter(({ isStaged }) => !isStaged)) {
       await files.makeDirectory(stagedRoot + suffix);
       await files.copyAttributes(liveRoot + suffix, stagedRoot + suffix);

@@ -42,8 +42,8 @@ export function memberNamed(saved: Item, claimName: string, { items, claims }: L
 }
 
 /**
- * Pairs each saved item with its live counterpart. The claim for an image's VOLUME path has a random name, so it is
- * matched by the item's ID, which survives a reinstall of the service.
+ * Pairs each saved item with its live counterpart. PVCs are normally matched by name. The PVC for an image's VOLUME
+ * path has a random name, so it is matched by item ID instead. That ID stays the same if the service is reinstalled.
  */
 export function matchMembers(saved: readonly Item[], state: LiveState): Member[] {
   const names = new Set(saved.map(({ claim }) => claim?.metadata.name));
@@ -93,11 +93,13 @@ export function labelOf({ saved, live, claimName }: Member): string {
 
 /**
  * Chooses the slot for a restored image volume. An "image volume" is the Docker volume behind a VOLUME path of a
- * Compose service's image. A "slot" is a sortable ID that the image volumes of one replica share. Returns undefined if
- * the service has no image volumes now.
+ * Compose service's image. A "slot" is an ID that the image volumes of one replica share. Slots sort by age.
  *
- * A starting pod takes the service's oldest slot. The slot from the backup is therefore not reused: it may be older
- * than the current slots, and a running replica would then switch to it at its next restart.
+ * Returns the replica's current slot if it has one, or else a new slot that sorts last. Returns undefined if the
+ * service has no image volumes now.
+ *
+ * The slot from the backup is not reused, because a starting pod takes the oldest slot. An old slot from the backup
+ * could make a running replica switch volumes at its next restart.
  */
 export function slotFor(saved: Item, { namespace, items }: LiveState): string | undefined {
   const replicaOf = (id: string) => id.split("/").slice(0, 4).join("/");

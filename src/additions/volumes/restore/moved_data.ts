@@ -27,10 +27,11 @@ const isReady = ({ status }: Observed<Node>) =>
 type Context = VolumeCluster & { readonly signal: AbortSignal };
 
 /**
- * Searches the ready nodes for data that no PersistentVolume owns and that may be a newer version of this volume.
- * Returns each match as "PATH on NODE". Directories are matched by name. Every unowned replicated volume matches,
- * because nodes do not store which PVC such a volume belonged to. `restoredVolumes` are the volumes that are being
- * restored with this one; their new paths count as owned.
+ * Searches the ready nodes for a newer version of this volume's data, and returns each match as "PATH on NODE". Data is
+ * skipped if it belongs to an existing PersistentVolume or to one of `restoredVolumes`.
+ *
+ * Local directories are matched by name. For a replicated volume, all other replicated data in a node's storage pool
+ * counts as a match, because nodes do not record which PVC it belonged to.
  */
 export async function findNewerData(
   context: Context,
@@ -107,11 +108,12 @@ function identityOf(volume: Volume): string {
 }
 
 /**
- * If the volumes' directories are all missing on `targetNode`, finds the node that has their data.
+ * Finds the node to which the volumes were moved. Returns undefined if any of their directories still exists on
+ * `targetNode`.
  *
- * A node that is not ready cannot be searched. If the volumes were probably moved, this function throws until such
- * nodes are ready, so that the caller retries. They were probably moved if `targetNode` is still their original host,
- * or if the trash has a "moved" entry for them.
+ * A node that is not ready cannot be searched. If there is such a node and a move is likely, this function throws so
+ * that the caller retries later. A move is likely if the directories have vanished from their original host, or if the
+ * trash has a "moved" entry for them.
  */
 export async function findMovedData(
   context: Context & { readonly takeover: Takeover; resolveReadyNode(wanted: string): Promise<string> },

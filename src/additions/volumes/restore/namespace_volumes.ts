@@ -77,8 +77,8 @@ export class VolumeRestore {
   }
 
   /**
-   * Reserves every surviving volume before any claim is created, so that no other claim can take one. A reservation
-   * names the claim but no UID, so an interrupted restore can be repeated.
+   * Reserves every surviving volume before any claim is created, so that an unrelated claim cannot bind to it. The
+   * `claimRef` has a name but no UID, so an interrupted restore can be repeated.
    */
   async reserve(storage: BackedUpStorage, allowEmpty: boolean): Promise<void> {
     const { claims } = storage;
@@ -131,7 +131,8 @@ export class VolumeRestore {
   }
 
   /**
-   * Returns the PVC manifest to create, based on `restorable`. Returns undefined if a controller will create the PVC.
+   * Returns the PVC manifest to create, or undefined if a controller will create the PVC. `original` is the PVC in the
+   * backup, and `restorable` is its cleaned-up manifest.
    */
   claimToCreate(restorable: AnyRecord, original: Claim): AnyRecord | undefined {
     const plan = this.#plans.get(original.metadata.name) ?? { action: "keep" };
@@ -150,8 +151,8 @@ export class VolumeRestore {
     const metadata = isRecord(restorable.metadata) ? restorable.metadata : {};
     const annotations = {
       ...(isRecord(metadata.annotations) ? metadata.annotations : {}),
-      // Preserve whether the controller or the PVC's author chose the volume, because a later restore may provision a
-      // new volume only if the controller chose this one.
+      // Preserve the annotation that says that the controller chose the volume. A later restore needs it, because a
+      // restore never provisions a replacement for a volume that the user chose.
       ...(volumeName && (!original.spec.volumeName || original.metadata.annotations?.[boundByController])
         ? { [boundByController]: "yes" }
         : {}),
@@ -242,7 +243,10 @@ export class VolumeRestore {
   }
 }
 
-/** Whether an existing claim names the plan's volume but could not bind to it, as after an incomplete restore. */
+/**
+ * Whether an existing claim refers to the plan's volume but is not bound to it. An incomplete restore can leave such a
+ * claim.
+ */
 function isWaitingFor({ metadata, spec, status }: Claim, plan: ClaimPlan): boolean {
   if (status.phase === "Bound" || metadata.deletionTimestamp !== undefined) return false;
   if (plan.action === "hold") return spec.volumeName === plan.volumeName;

@@ -242,7 +242,8 @@ describe.skipIf(Bun.which("restic") === null)("from a repository (needs restic)"
     await expect(restore({ repository, snapshot: { ...snapshot, id: "0".repeat(64) } })).rejects.toThrow("00000000");
     const damaged = copy(repository.password);
     const data = join(repositoryLocation(damaged), "data");
-    // The smallest pack has the files' contents, so the failure comes after restic has begun to write.
+    // Corrupt restic's smallest pack file. It holds the file contents, so restic fails only after it has begun to
+    // write.
     const [pack = ""] = Object.keys(read(data))
       .map((name) => join(data, name))
       .sort((a, b) => fs.statSync(a).size - fs.statSync(b).size);

@@ -42,7 +42,8 @@ interface Stage {
   readonly id: string;
   readonly target: Target;
   /**
-   * The staging directory, which is removed after the commit. In the pool, it is the subvolume that becomes the data.
+   * The staging directory, which is removed after the commit. For a replicated volume, it is a btrfs subvolume that the
+   * commit turns into the live volume.
    */
   readonly directory: string;
   /** The restored root directory of the volume. */
@@ -61,6 +62,10 @@ export class NodeRestore {
     this.#options = options;
   }
 
+  /**
+   * Reports what the target contains. "copies" means that the pool has snapshots of the volume, but no live data. The
+   * epoch counts how often a replicated volume has changed nodes.
+   */
   async inspect(target: Target): Promise<{ contains: "nothing" | "copies" | "data"; epoch?: number | undefined }> {
     const { volume, directory } = target;
     if (directory !== undefined) {
@@ -176,11 +181,12 @@ export class NodeRestore {
       spec: { ...volume.spec, claimRef: { namespace: volume.spec.claimRef?.namespace } },
     };
     if (path === undefined) {
-      // An empty directory is overwritten, not trashed, so that it cannot later be undeleted in place of the data.
+      // Overwrite an empty directory instead of trashing it. Otherwise `wherry undelete` could bring back the empty
+      // directory instead of the real data.
       const isEmpty = (await files.list(directory)).length === 0;
-      // The staged data may now hold the volume's excluded files, which are in no backup. They must survive a crash
-      // between trashing the old directory and renaming the new one. Staging directories are deleted after a crash, so
-      // move the data out of its staging directory first.
+      // If there are exclude patterns, first move the staged data out of the staging directory, which is deleted after
+      // a crash. The staged data now contains the volume's excluded files. They are in no backup, so they must survive
+      // a crash between trashing the old directory and renaming the new directory.
       const source = stage.excludes.length === 0 ? stage.root : incomingDirectory(stage.target.volume, directory);
       if (source !== stage.root) await files.rename(stage.root, source);
       // If an earlier commit was interrupted, the workload's original data is already in the trash, and this directory
@@ -203,7 +209,8 @@ export class NodeRestore {
 
   /**
    * Completes an interrupted swap: a commit that crashed after trashing the old directory, but before renaming the new
-   * one into place. This returns the excluded files to the volume. Resolves to true if it completed a swap.
+   * one into place. Completing the swap puts the excluded files back in the volume. Returns whether a swap was
+   * completed.
    */
   async #finishSwap(volume: string, directory: string): Promise<boolean> {
     const { files } = this.#options;
@@ -223,8 +230,8 @@ export class NodeRestore {
     const { volume, limitBytes } = target;
     if (limitBytes === undefined) throw restoreError(`volume ${volume} has no capacity`);
     const time = new Date(clock.now()).toISOString().replace(/\D/g, "").slice(0, 14);
-    // Volumes that are restored together share the snapshot name, so that a rollback finds all of them. If a repeated
-    // commit finds the name in use, it generates another.
+    // The replaced data is kept as a snapshot. Volumes that are restored together use the same snapshot name, so that a
+    // rollback finds all of them. If an earlier attempt already used that name, generate a unique name.
     const sharedName = `${snapshotPrefixes.kept}restore-${runId}`;
     const isFree = runId !== undefined && !(await pool.snapshots(volume)).some(({ name }) => name === sharedName);
     const keepAs = isFree ? sharedName : `${snapshotPrefixes.kept}restore-${time}-${stage.id.slice(0, 4)}`;

@@ -84,10 +84,14 @@ export const inspectTarget = operation(
   z.object({ target: Target }),
   z.object({
     /**
-     * An empty directory counts as "nothing". "copies" means that the pool has snapshots of the volume, but no data.
+     * What the target contains. An empty directory counts as "nothing". "copies" means that the pool has snapshots of
+     * the volume, but no live data.
      */
     contains: z.enum(["nothing", "copies", "data"]),
-    /** The volume's epoch (the counter of its node changes), as recorded in the pool. */
+    /**
+     * The volume's epoch, as recorded in the pool. The epoch increases whenever a replicated volume moves to another
+     * node.
+     */
     epoch: z.number().optional(),
   }),
 );
@@ -119,7 +123,10 @@ const StageRequest = z.object({
 });
 export type StageRequest = z.infer<typeof StageRequest>;
 
-/** The result of staging. A node with an older Wherry release ignores `excludes`, and omits `keepsExcluded`. */
+/**
+ * The result of staging. `keepsExcluded` confirms that the node supports `excludes`. Older Wherry releases do not set
+ * it.
+ */
 const StageResult = z.object({ stageId: z.string(), bytes: z.number(), keepsExcluded: z.boolean().optional() });
 
 /** Restores a snapshot into a directory next to the target, and syncs it. The target's pods may keep running. */
@@ -146,7 +153,7 @@ const CommitRequest = z.object({
     .string()
     .regex(/^\d{14}-[0-9a-f]+$/)
     .optional(),
-  /** The epoch (the counter of the volume's node changes) to record in the pool. */
+  /** The epoch to record in the pool (see `inspectTarget`). */
   epoch: z.int().positive().optional(),
 });
 export type CommitRequest = z.infer<typeof CommitRequest>;

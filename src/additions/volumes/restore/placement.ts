@@ -17,7 +17,10 @@ export type Volume = Observed<PersistentVolume>;
 
 const hostnameLabel = "kubernetes.io/hostname";
 
-/** The node with the data of a `local` or replicated volume. Undefined for other volumes, which backups do not save. */
+/**
+ * Returns the node that stores a `local` or replicated volume. Returns undefined for other volume types, because
+ * backups do not save them.
+ */
 export function nodeOfVolume(volume: Volume): string | undefined {
   if (isReplicated(volume)) return replicaRecordOf(volume)?.holder;
   const { local, nodeAffinity, volumeMode } = volume.spec;
@@ -67,11 +70,10 @@ export interface NewIdentity {
   readonly claimName: string;
   readonly claimUid: string | undefined;
   /**
-   * Applies only to a volume that backs a Dockerfile VOLUME path of a Compose service. If true, it becomes an ordinary
-   * volume that the service does not mount.
+   * Whether to turn an image volume into an ordinary volume that its service does not mount. Ignored for other volumes.
    */
   readonly isDetached: boolean;
-  /** For a volume that backs a VOLUME path, the ID of the service replica that it belongs to (default: unchanged). */
+  /** The ID of the service replica that an image volume belongs to (default: unchanged). */
   readonly slot?: string | undefined;
 }
 

@@ -35,13 +35,16 @@ export interface ChosenMember extends Member {
 }
 
 /**
- * Whether the cluster has the member's data. "unfinished" means that an interrupted restore created it, and that no pod
- * has used it.
+ * Whether the cluster has the member's data. "unfinished" means that the data comes from an interrupted restore, and
+ * that no pod has used it yet.
  */
 export type Presence = "absent" | "unfinished" | "present";
 
 export interface PlannedMember extends ChosenMember {
-  /** "keep": the cluster still has data for it. "none": the backup has no data for it. */
+  /**
+   * What the restore does with the member. "keep" leaves the existing data in place. "none" means that the backup has
+   * no data to restore.
+   */
   readonly action: "create" | "replace" | "keep" | "none";
   readonly warnings: readonly string[];
 }
@@ -57,7 +60,7 @@ export function chooseData(members: readonly Member[], contents: BackupContents)
 }
 
 /**
- * Decides the action for each member, and throws if the restore must not run. `otherCluster` is set if the backup is
+ * Decides the action for each member, and throws if the restore must not run. `otherClusterUid` is set if the backup is
  * from a different cluster.
  */
 export function planGroup<T extends ChosenMember & { readonly presence: Presence }>(
@@ -66,7 +69,7 @@ export function planGroup<T extends ChosenMember & { readonly presence: Presence
   otherCluster: string | undefined,
 ): (T & PlannedMember)[] {
   const { inPlace = false, allowMixed = false, fromOtherCluster = false, path } = options;
-  // Treat an empty directory as intact if it was also empty in the backup.
+  // Only host paths have no `claimName`. Treat an empty host path as intact if it was also empty in the backup.
   const isIntact = ({ claimName, data, presence }: T) =>
     data === undefined || presence === "present" || (presence === "absent" && claimName === undefined && data.isEmpty);
   const isInUse = members.some(({ data, presence, live }) => data && (presence === "present" || live !== undefined));

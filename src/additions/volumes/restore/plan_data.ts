@@ -2,8 +2,9 @@
  * Plans the restore of volumes and host paths into a running cluster. It reads the cluster but changes nothing. Data
  * that the same pods use forms a group, whose members are restored together.
  *
- * `saved` is an item as it is in the backup, and `live` is the same item in the running cluster. A "hold" is a stored
- * marker that keeps pods from using data during an operation such as a restore.
+ * `saved` is an item as it is in the backup, and `live` is the same item in the running cluster. A member's `data` is
+ * its chosen snapshot, and a member without a `claimName` is a host path. A "hold" is a stored marker that keeps pods
+ * from using data during an operation such as a restore.
  */
 
 import { namespaceKind } from "../../../kinds/core/namespace.ts";
@@ -105,8 +106,8 @@ interface PlanningContext {
 }
 
 /**
- * Plans the restore, and throws if any group cannot be restored. `otherCluster` is the backup's cluster if that is not
- * the running one.
+ * Plans the restore, and throws if any group cannot be restored. `otherClusterUid` is set only if the backup is from a
+ * different cluster.
  */
 export async function planData(
   context: RestoreContext,
@@ -257,8 +258,8 @@ async function prepareGroup(
 }
 
 /**
- * Sets `isEmpty` accurately for a host path's snapshot. A snapshot of zero bytes may still contain directories,
- * symbolic links and empty files.
+ * Returns the member with a verified `isEmpty` flag on its snapshot. The initial flag is based only on size, but a host
+ * path's snapshot of zero bytes may still contain directories, symbolic links and empty files.
  */
 async function withEmptinessChecked(
   planning: PlanningContext,
@@ -278,8 +279,8 @@ async function withEmptinessChecked(
 }
 
 /**
- * Returns a warning if the member's workload no longer mounts it. Throws instead during an in-place restore of the
- * namespace, if the workload now mounts other storage and so would not get the restored data.
+ * Returns a warning if the workload no longer mounts the member. For an in-place restore of a namespace, it is an error
+ * if the workload mounts other storage instead, because the workload would not get the restored data.
  */
 function checkStillMounted({ request, live }: PlanningContext, member: PlannedMember): string[] {
   const usedBy = formerConsumerOf(member, workloadsOf(live.input));
@@ -385,8 +386,8 @@ const prepareVolume: Prepare = async ({ context, data: { repository }, request, 
 };
 
 /**
- * Throws if the item is the volume for a VOLUME path of a running Compose service. The service's container would keep
- * the old volume, and switch to the restored one at its next restart.
+ * Throws if the item backs a Dockerfile VOLUME path and its Compose service is running. The running container would
+ * keep using its current volume, and then unexpectedly switch to the restored volume at its next restart.
  */
 function checkServiceStopped(saved: Item, { namespace, input }: PlanningContext["live"]): void {
   const imageVolume = saved.volume && imageVolumeOf(saved.volume);

@@ -11,7 +11,8 @@ export const hostNameLabel = "kubernetes.io/hostname";
 function mapSpecs(value: unknown, change: (spec: PodSpec) => PodSpec): unknown {
   if (Array.isArray(value)) return value.map((each) => mapSpecs(each, change));
   if (!isRecord(value) || Object.getPrototypeOf(value) !== Object.prototype) return value;
-  // Safe cast: built-in kinds have a PodSpec here, and a custom resource embeds the same schema.
+  // The cast is safe: in built-in kinds, an object with `containers` is a PodSpec, and custom resources embed the same
+  // schema.
   if (Array.isArray(value.containers)) return change(value as unknown as PodSpec);
   return Object.fromEntries(Object.entries(value).map(([key, each]) => [key, mapSpecs(each, change)]));
 }
@@ -29,7 +30,10 @@ export function podSpecsOf(object: AnyRecord): PodSpec[] {
   return specs;
 }
 
-/** Rewrites the node names in the object's pod specs according to `moves`, so that its pods follow their data. */
+/**
+ * Rewrites the node names in the object's pod specs according to `nodeMap`, so that its pods run where their data is
+ * restored.
+ */
 export function withNodesRemapped({ plural, object }: RestorableObject, moves: NodeMap): RestorableObject {
   return { plural, object: withPodSpecs(object, (spec) => ({ ...spec, ...repinnedFields(spec, moves) }) as PodSpec) };
 }

@@ -1,6 +1,6 @@
 /**
- * Checks whether other users or namespaces now have the name, Ingress hosts or load balancer ports of a namespace that
- * is being restored from a backup or undeleted from the trash.
+ * Checks for ownership conflicts when a namespace is restored from a backup or from the trash. Other users may now have
+ * a namespace of the same name, and other namespaces may have taken its Ingress hosts or load balancer ports.
  */
 
 import type { Client } from "../../../client/client.ts";
@@ -52,9 +52,9 @@ function subjectsOnlyIn(bindings: readonly Observed<RoleBinding>[], others: read
 }
 
 /**
- * Returns an error message if the namespace name now belongs to different users, so that restoring into it would expose
- * data. A different UID alone is not enough to decide that, because a reinstall, a restore and an interrupted undelete
- * all re-create the namespace.
+ * Returns an error message if a namespace of this name now belongs to different users, because restoring into it would
+ * expose data. The check compares RoleBinding subjects. A changed namespace UID alone proves nothing, because a
+ * reinstall, a restore and an interrupted undelete all re-create the namespace.
  */
 export async function describeUserConflict(
   client: Client,
@@ -66,7 +66,7 @@ export async function describeUserConflict(
     saved.filter((each) => each.plural === plural && each.object.apiVersion === apiVersion);
   // Safe cast: the objects came from the API.
   const savedBindings = ofKind(roleBindingKind).map(({ object }) => object as unknown as Observed<RoleBinding>);
-  // A caller that cannot list RoleBindings cannot restore them either.
+  // Skip the check if the caller may not list RoleBindings. Such a caller cannot restore them either.
   const currentBindings = await itemsUnlessForbidden(client.listAll(roleBindingKind, { namespace }));
   if (currentBindings === undefined) return undefined;
   const newSubjects = subjectsOnlyIn(currentBindings, savedBindings);
@@ -87,7 +87,8 @@ export async function describeUserConflict(
 }
 
 /**
- * Finds an object that is not in the saved namespace. Such an object shows that the namespace was not just reinstalled.
+ * Returns a live object that the saved namespace did not have. Such an object suggests that the namespace now runs a
+ * different app, rather than a reinstall of the same app.
  */
 async function findNewObject(client: Client, namespace: string, saved: readonly RestorableObject[]) {
   const known = new Set(saved.map(({ plural, object }) => `${plural}/${metadataOf(object).name}`));
@@ -125,8 +126,9 @@ async function describeHostConflicts(client: Client, namespace: string): Promise
     });
   return namespaceIngresses.flatMap(({ metadata, spec }) =>
     [...new Set(spec.rules?.flatMap(({ host }) => host ?? []))].flatMap((host) => {
-      // There is no conflict if the namespace has a role for the host. The role "fallback" does not count, because it
-      // covers only wildcard rules and default backends.
+      // Each Namespace records the hosts that it may use, with a role such as "owner" or "guest". There is no conflict
+      // if this namespace has such a role. The role "fallback" is not enough, because it allows only wildcard rules and
+      // default backends.
       if ((hostRolesByNamespace.get(namespace)?.get(host) ?? "fallback") !== "fallback") return [];
       const owner = [...hostRolesByNamespace].find(([, roles]) => roles?.get(host) === "owner")?.[0];
       if (owner === undefined || isShared(host, owner)) return [];

@@ -43,8 +43,8 @@ export function repinnedFields({ nodeName, nodeSelector, affinity }: Spec, map: 
 }
 
 /**
- * A change to one workload's pod template. It is computed once and stored, because the node map is not idempotent: with
- * a=b and b=c, a retry would move a workload from a to c.
+ * A change that pins one workload to a different node. It is computed once and stored, because applying the node map
+ * twice is not safe. If a maps to b and b maps to c, a retry would move a workload from a all the way to c.
  */
 export const Repin = z.object({
   resource: z.enum(["deployments", "statefulSets", "daemonSets", "cronJobs"]),
@@ -85,9 +85,10 @@ export async function applyRepin(client: Client, { resource, namespace, name, fi
 }
 
 /**
- * Patches the StatefulSet, resets its current revision and deletes its unscheduled pods. Without the reset, it could
- * create pods from the earlier revision. The pods must be deleted because a StatefulSet does not replace a pod that was
- * never ready.
+ * Pins a StatefulSet to its new node, in three steps:
+ * 1. Patches the pod template.
+ * 2. Clears `status.currentRevision`, so that the controller creates no more pods from the old template.
+ * 3. Deletes the unscheduled pods, because the controller does not replace a pod that was never ready.
  */
 async function repinStatefulSet(client: Client, name: ObjectName, patch: unknown): Promise<void> {
   const type = "application/merge-patch+json";

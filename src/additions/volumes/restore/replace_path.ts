@@ -37,7 +37,7 @@ export interface PathReplacement {
   /** The root directory of the volume. */
   readonly to: string;
   readonly path: string;
-  /** A new directory that receives the replaced entry, under its relative path. If unset, the entry is deleted. */
+  /** A new directory to which the old entry is moved, keeping its relative path. If unset, the old entry is deleted. */
   readonly replacedDirectory?: string;
 }
 
@@ -52,7 +52,8 @@ export async function replacePath(
   const depth = existingPrefix === "" ? 0 : existingPrefix.split("/").length;
   const parts = path.split("/").slice(0, depth + 1);
   const [replacedPath, parent] = [parts.join("/"), parts.slice(0, -1).join("/")];
-  // `move` may fall back to a slow copy, so finish it under a temporary name before touching the old entry.
+  // Move the restored entry to a temporary name first. `move` may fall back to a slow copy, and the old entry should
+  // stay intact until that copy is complete.
   const temporaryPath = `${to}/.wherry-restore`;
   await files.remove(temporaryPath);
   try {

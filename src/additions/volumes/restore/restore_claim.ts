@@ -108,8 +108,9 @@ export async function prepareClaim(cluster: VolumeCluster, request: ClaimRestore
 }
 
 /**
- * Finds the volume that an interrupted restore created for the claim. Ignores a volume that an administrator reserved
- * for the claim, because it contains other data.
+ * Finds the volume that an interrupted restore created for the claim. Such a volume still has the restore's hold (a
+ * lock annotation) with `isNew` set. A volume that an administrator reserved for the claim is ignored, because it
+ * contains other data.
  */
 async function findLeftoverVolume(
   client: Client,
@@ -139,6 +140,8 @@ async function existingVolumePlacement(
       `volume ${name} is on node ${oldNode}, which may still be using it. If that node is permanently lost, run "wherry delete node ${oldNode}" first. Otherwise, use "wherry volume move"`,
     );
   const record = replicaRecordOf(volume);
+  // A replicated volume's epoch is a generation counter. Increasing it makes the restored data supersede other nodes'
+  // copies.
   const needsEpoch = isReplicated(volume) && (isMoved || record?.state === "Conflict");
   if (request.path !== undefined && (isMoved || needsEpoch))
     throw new BackupError(`volume ${name} has no usable data to restore one path into. Restore the entire volume`);

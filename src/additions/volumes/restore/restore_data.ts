@@ -34,8 +34,9 @@ export class DataRestore {
   readonly repository: Repository;
   readonly nodeMap: NodeMap;
   /**
-   * The backup's images and dumps. To choose volumes, use `readNamespace(...).contents` instead, which also knows when
-   * the namespace was created, and so which earlier backups belong to it.
+   * The backup's contents, for looking up images and database dumps. For volumes, use `readNamespace(...).contents`
+   * instead. That instance knows when the namespace was created, so it can tell which earlier backups belong to the
+   * namespace.
    */
   readonly contents: BackupContents;
   readonly #context: RestoreContext;
@@ -119,7 +120,10 @@ export class DataRestore {
     return this.#context.caller.call(readerNode, listFiles, { repository, snapshot, path: path || undefined });
   }
 
-  /** Throws if neither this backup nor an earlier one has the output of the pod's dump command. */
+  /**
+   * Returns the snapshot with the pod's database dump. Throws if neither this backup nor an earlier backup has a dump
+   * of the pod.
+   */
   dumpOf(namespace: string, podName: string): ChosenSnapshot {
     const items = namesIn(this.source.backup, "namespaces").includes(namespace)
       ? this.readNamespace(namespace).items
@@ -144,8 +148,8 @@ export class DataRestore {
 }
 
 /**
- * Chooses the snapshot for restoring one item under a new name. Prefers the backup that would be chosen for the item's
- * whole group (all data that the same pods use), so that separately restored copies are consistent with each other.
+ * Chooses the snapshot for restoring a single item under a new name. Prefers the best backup for the item's whole group
+ * (all data that the same pods use). Items of one group then match even if they are restored one at a time.
  */
 export function chooseSnapshotFor({ items, contents }: SavedNamespace, item: Item): ChosenSnapshot | undefined {
   const group = items.filter((each) => each.group === item.group && isMember(each));

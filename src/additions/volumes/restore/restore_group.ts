@@ -1,7 +1,11 @@
 /**
  * Restores a group (the volumes and host paths that the same pods use) as a unit, so that no pod starts on a mix of old
- * and restored data. It writes each member's data to a staging location, puts a hold on every member to keep pods away,
- * stops the pods, moves the data into place ("commit"), and releases the holds.
+ * and restored data. The steps are:
+ * 1. Write each member's data to a staging location.
+ * 2. Put a hold on every member. A hold is a lock that keeps new pods from mounting the member.
+ * 3. Stop the pods.
+ * 4. Commit: move the staged data into place.
+ * 5. Release the holds.
  */
 import { StatusError } from "../../../kinds/meta/status_error.ts";
 import type { CommitResult } from "./operations.ts";
@@ -43,8 +47,8 @@ export async function restoreGroup(
     for (const member of staged) restored.push({ ...(await member.commit()), bytes: member.bytes });
   } catch (error) {
     for (const member of staged.slice(restored.length)) await member.discard().catch(() => undefined);
-    // A node reports `unsafePathReason` (for example, for a symbolic link) only before it changes any data, so that
-    // error counts as a failure before the first commit.
+    // If the first commit fails with `unsafePathReason`, the holds can still be released. A node reports that reason
+    // (for example, for a symbolic link) only before it has changed any data.
     const wasRejected = restored.length === 0 && error instanceof StatusError && error.reason === unsafePathReason;
     if (isCommitting && !wasRejected) await onLeftOnHold?.();
     else for (const member of newlyHeld) await member.releaseHold().catch(() => undefined);

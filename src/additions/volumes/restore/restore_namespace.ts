@@ -28,7 +28,7 @@ import { type BackupOrigin, describePlan, readOrigin, runPlan } from "./run_plan
 import { inventoryInputOf, objectsOfKind, savedInventoryInput } from "./saved_inventory.ts";
 
 export interface NamespaceRestoreOptions extends Omit<DataOptions, "path"> {
-  /** Absent if no volume data is restored. */
+  /** The reader for the backup's volume data. Absent if only API objects are restored. */
   readonly data?: DataRestore | undefined;
   readonly newName?: string | undefined;
 }
@@ -84,8 +84,8 @@ export async function planNamespaceRestore(
       restorable: claimNames,
       surviving: isCopy ? new Set() : await survivingClaims(client, namespace, storage),
     }));
-  // Skip a PVC that backs an image's VOLUME path if its Compose service already has a PVC for that path under another
-  // name.
+  // The PVC for a Dockerfile VOLUME path gets a new name whenever its Compose service is reinstalled. If the data is
+  // restored into such a newer PVC, do not re-create the PVC from the backup.
   const supersededClaimNames = (dataPlan?.groups.flat() ?? []).flatMap(({ saved, claimName }) =>
     saved?.claim === undefined || saved.claim.metadata.name === claimName ? [] : [saved.claim.metadata.name],
   );
@@ -112,6 +112,7 @@ export async function planNamespaceRestore(
   };
 }
 
+/** Throws if a restored workload would write to data that another workload has started to write to since the backup. */
 async function checkOnlyWriter(
   { client, random }: RestoreContext,
   backup: Backup,
@@ -260,8 +261,8 @@ class ObjectCreator {
   }
 
   /**
-   * Sets the owner references of the restored Secrets and ConfigMaps, because operators do not update objects that they
-   * do not own.
+   * Sets the owner references of the restored Secrets and ConfigMaps, because a Kubernetes operator updates only the
+   * objects that it owns.
    */
   async restoreOwners({ namespace, originals }: NamespacePlan): Promise<void> {
     const { client, warn, formatError } = this.#context;

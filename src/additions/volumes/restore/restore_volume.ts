@@ -64,11 +64,11 @@ export interface VolumeRestore {
   /** The PersistentVolume as it will be after the restore. It need not exist yet. */
   readonly volume: Volume;
   readonly nodeName: string;
-  /** Restore only this path. The rest of an existing volume is not changed, and the rest of a new one is empty. */
+  /** Restore only this path. An existing volume keeps its other files, and a new volume contains only this path. */
   readonly path?: string | undefined;
   /**
-   * If set, resets a replicated volume's replication state: `nodeName` serves the volume without a standby, and this
-   * value becomes its epoch (the counter of node changes).
+   * The new epoch of a replicated volume. The epoch increases whenever the volume moves to another node. Setting this
+   * field also resets replication, so that `nodeName` serves the volume without a standby.
    */
   readonly epoch?: number | undefined;
   /** The command that finishes this restore if it is interrupted. */
@@ -176,7 +176,10 @@ export async function stageVolume(
   };
 }
 
-/** Returns the details of the volume's hold if it belongs to a running or interrupted restore. */
+/**
+ * Returns the details of the volume's hold, or undefined unless a restore owns the hold. `isNew` means that the restore
+ * created the volume.
+ */
 export function restoreHoldOf(volume: Volume): { readonly isNew: boolean; readonly runId?: string } | undefined {
   const { operation, data: { isNew, runId } = {} } = holdOf(volume) ?? {};
   return operation === restoreOperation ? { isNew: isNew !== undefined, ...(runId && { runId }) } : undefined;
@@ -207,7 +210,7 @@ function holdRequest(
 
 /**
  * Puts a hold on the volume. Returns true if the hold is new, and false if an interrupted restore had left one.
- * `committedData` is set if this restore reuses the data that the interrupted restore committed.
+ * `commitMarker` is set if this restore reuses the data that the interrupted restore committed.
  */
 async function putHold(
   { client, clock }: VolumeCluster,
@@ -277,8 +280,8 @@ export async function createOrUpdateVolume(
     await client.create(persistentVolumeKind, { ...manifest, metadata: { ...manifest.metadata, annotations } });
   } else if (record !== undefined)
     await changeVolume(client, name, (latest) => {
-      // "chosen" tells the other nodes that a user selected this data. Their replicas may be newer, so they preserve
-      // them as snapshots.
+      // The promotion kind "chosen" tells the other nodes that a user selected this data. Their replicas may be newer,
+      // so each node keeps its replica as a snapshot.
       const promotion = { from: nodeOfVolume(latest) ?? record.holder, at: record.since, kind: "chosen" } as const;
       return replicaRecordPatch(latest, { ...record, promotion }, clock.now());
     });
@@ -306,8 +309,9 @@ export async function changeVolume(client: Client, name: string, patchOf: (volum
 }
 
 /**
- * Returns the epoch (the counter of node changes) for a replicated volume that is restored from a backup. It is higher
- * than all known epochs, so that other nodes preserve their copies as snapshots.
+ * Returns the epoch for a replicated volume that is restored from a backup. `poolEpoch` is the epoch on the target
+ * node's disk. The result exceeds all known epochs, so other nodes treat their copies as superseded and keep them as
+ * snapshots.
  */
 export const nextEpoch = (volume: Volume, poolEpoch = 0): number =>
   Math.max(replicaRecordOf(volume)?.epoch ?? 0, poolEpoch) + 1;

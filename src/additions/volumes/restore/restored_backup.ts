@@ -43,11 +43,12 @@ export async function recordRestoredBackup(client: Client, plan: ClusterPlan): P
 }
 
 /**
- * Returns a status that names the restored backup as the last good backup of a volume or path, or undefined to leave
- * the status unchanged.
+ * Returns a status that records the restored backup as the last good backup of a volume or host path. Returns undefined
+ * if the status must stay unchanged.
  *
- * An item with `warnings` keeps its status. A warning means either that the snapshot is inconsistent, and so is not a
- * good backup, or that it comes from an older backup, which the restored status already names.
+ * The status stays unchanged if there are `warnings`, which have two causes:
+ * - The snapshot is inconsistent, so it is not a good backup.
+ * - The snapshot comes from an older backup, which the current status already records.
  */
 function statusOf(
   { repository }: ClusterPlan,
@@ -62,11 +63,14 @@ function statusOf(
 async function recordInSchedule(client: Client, { source, repository }: ClusterPlan): Promise<void> {
   const file = lastSegment(source);
   const [name, state] = [parseBackupName(file), await findBackupState(client)];
-  // Only a scheduled backup counts, and only such a backup has an `owner` in its name. If the schedule includes volumes
-  // but the plan has no restic repository, the volumes may not have been saved, so do not report a success.
+  // Record nothing in these cases:
+  // - The backup was not scheduled. Only a scheduled backup's file name has an `owner` part.
+  // - The schedule includes volumes, but the plan has no restic repository, so the volumes may not have been saved.
   if (name?.owner === undefined || state === undefined || (state.volumes === "on" && repository === undefined)) return;
-  // `last` and `file` are the time and name of the last successful backup. `restored` makes the next backup due at
-  // once. `problem` and `tried` are the error and time of a failed attempt, and null removes them.
+  // The keys in the schedule's ConfigMap:
+  // - `last`, `file`: the time and file name of the last successful backup.
+  // - `restored`: makes the next backup due at once.
+  // - `problem`, `tried`: the error and time of a failed attempt. Setting them to null removes them.
   const data = { last: name.created, file, restored: "true", problem: null, tried: null };
   await client.patch(configMapKind, scheduleObject, mergePatch, { data });
 }

@@ -29,6 +29,7 @@ test("does not bind a PVC to a volume whose claimRef has a different UID", () =>
   expect(volumeOfClaim(claimOf(boundClaimRef), [volume])).toBe(volume);
   for (const other of [{}, { name: "other" }, { namespace: "other" }]) {
     const claim = claimOf({ ...boundClaimRef, ...other, uid: "2" });
+    // The action "keep" restores the PVC unchanged, without binding it.
     expect([planRestoredClaim(claim, state), volumeOfClaim(claim, [volume])]).toEqual([{ action: "keep" }, undefined]);
   }
 });

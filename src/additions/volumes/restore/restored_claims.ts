@@ -16,14 +16,17 @@ export type Claim = Observed<PersistentVolumeClaim>;
 export type Volume = Observed<PersistentVolume>;
 
 export type ClaimPlan =
-  /** The claim had no volume, and is restored as it was. */
+  /** Restore the claim unchanged, because it had no volume. */
   | { readonly action: "keep" }
   /** Bind the claim to `volume`, which still exists in the cluster. */
   | { readonly action: "rebind"; readonly volume: Volume }
   /** Re-create `volume` from the backup. Its PersistentVolume was deleted, but its storage was retained. */
   | { readonly action: "recreate"; readonly volume: Volume }
   | { readonly action: "provision"; readonly why: string }
-  /** The claim gets no volume until the user decides. Without `volumeName` it is restored as Lost. */
+  /**
+   * Leave the claim without a volume until the user decides what to do. If `volumeName` is absent, the restored claim
+   * has the phase Lost.
+   */
   | { readonly action: "hold"; readonly why: string; readonly volumeName?: string };
 
 export interface VolumeState {
@@ -111,8 +114,8 @@ function planWithoutVolume(
 }
 
 /**
- * Plans a new, empty volume for the claim. Returns undefined unless the `old` volume was dynamically provisioned for
- * the claim.
+ * Plans a new, empty volume for the claim. Returns undefined if `oldVolume` was not dynamically provisioned for the
+ * claim.
  */
 function planNewVolume(
   claim: Claim,
@@ -120,13 +123,15 @@ function planNewVolume(
   why: string,
   existingVolumes: readonly Volume[],
 ): ClaimPlan | undefined {
+  // Wherry always provisions the volume behind a Dockerfile's VOLUME path (an "image volume").
   if (imageVolumeOf(claim) !== undefined) return { action: "provision", why };
   if (
     !hasAnnotation(old, volumeAnnotations.provisionedBy) ||
     !hasAnnotation(claim, volumeAnnotations.boundByController)
   )
     return undefined;
-  // The binder prefers an existing unbound volume to provisioning a new one, and that volume may contain other data.
+  // Do not request a new volume if an unbound volume of the same class exists. The PV controller would bind the claim
+  // to that volume instead, and it may contain unrelated data.
   const unboundVolume = existingVolumes.find(
     (volume) => volume.spec.claimRef === undefined && classOf(volume) === classOf(claim),
   );

@@ -1,6 +1,8 @@
 /**
- * Shows the user a plan for restoring volumes and host paths (see plan_data.ts), and carries it out one group at a
- * time. A group is the data that the same pods use. Data is first staged (written next to its target) and then
+ * Shows the user a plan for restoring volumes and host paths (see plan_data.ts), and executes it one group at a time.
+ *
+ * A group consists of the volumes and paths that the same pods use. For each of these "members", `saved` describes it
+ * in the backup, and `live` describes it in the cluster. Data is first staged (written next to its target) and then
  * committed (moved into place).
  */
 
@@ -85,7 +87,10 @@ export function describePlan(plan: DataPlan): string[] {
 
 const shellQuote = (text: string) => (/^[\w./:=@-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`);
 
-/** Returns the command that resumes the restore at this group. If possible, it skips the groups that are finished. */
+/**
+ * Returns the command that resumes an interrupted restore at the group of `restoredMembers`. If possible, the command
+ * names one volume of that group, so that finished groups are not restored again.
+ */
 function finishCommandOf(
   { source, nodeMap }: DataRestore,
   plan: DataPlan,
@@ -121,15 +126,16 @@ function finishCommandOf(
     .join(" ");
 }
 
-/** Generates an ID for this restore. It becomes part of the names of the snapshots that preserve replaced data. */
+/** Generates an ID for this restore. If replaced data is kept as a snapshot, the snapshot's name includes this ID. */
 function newRunId({ clock, random }: RestoreContext): string {
   const time = new Date(clock.now()).toISOString().replace(/\D/g, "").slice(0, 14);
   return `${time}-${Buffer.from(random.bytes(2)).toString("hex")}`;
 }
 
 /**
- * Returns the ID of an interrupted restore of the group. The ID is reused, so that the trash links the data that the
- * two attempts replaced.
+ * Returns the ID of an interrupted restore of the group, if there was one. The ID is read from that restore's holds
+ * (markers that keep pods off the data). The new attempt reuses the ID, so that the trash treats the data replaced by
+ * both attempts as one set.
  */
 async function interruptedRunId({ client }: RestoreContext, group: readonly ReadyMember[]) {
   for (const { live, saved, claimName, write } of group) {
@@ -141,7 +147,10 @@ async function interruptedRunId({ client }: RestoreContext, group: readonly Read
   return undefined;
 }
 
-/** Prepares a group's restore. Returns the members to write, and for each a function that stages it at most once. */
+/**
+ * Prepares a group's restore. In the result, `writes` lists the members whose data will be written. `stages` has one
+ * function per member, which stages the data on its first call and caches the result in `staged`.
+ */
 async function prepareRun(context: RestoreContext, data: DataRestore, plan: DataPlan, group: readonly ReadyMember[]) {
   const writes = group.flatMap((member) => (member.write === undefined ? [] : [{ ...member, ...member.write }]));
   const finishCommand = finishCommandOf(data, plan, writes);
@@ -161,13 +170,16 @@ async function prepareRun(context: RestoreContext, data: DataRestore, plan: Data
 type GroupRun = Awaited<ReturnType<typeof prepareRun>>;
 
 /**
- * Whether two groups have overlapping host paths. Such groups cannot be staged at the same time, because a path can
- * have only one staging directory, which may be located inside the other group's path.
+ * Whether two groups have overlapping host paths. Such groups cannot be staged at the same time: they would share a
+ * staging directory, or one group's staging directory could be inside the other group's path.
  */
 const haveOverlappingPaths = (first: GroupRun, second: GroupRun) =>
   first.paths.some((a) => second.paths.some((b) => isWithin(a, b) || isWithin(b, a)));
 
-/** Stages all groups before it commits the first, so that damaged data or a full disk changes nothing. */
+/**
+ * Executes the plan. Groups are staged before any group is committed, so that a damaged backup or a full disk stops the
+ * restore before it changes any data.
+ */
 export async function runPlan(context: RestoreContext, data: DataRestore, plan: DataPlan): Promise<void> {
   const runs: GroupRun[] = [];
   for (const group of plan.groups.filter((members) => members.some(({ write }) => write !== undefined)))
@@ -178,6 +190,7 @@ export async function runPlan(context: RestoreContext, data: DataRestore, plan: 
       if (!runs.slice(0, index).some((earlier) => haveOverlappingPaths(earlier, run)))
         for (const stage of run.stages) await stage();
     for (const { group, writes, finishCommand, stages, labels } of runs) {
+      // The callback runs only if the group fails partway through its commit.
       const restored = await restoreGroup(stages, () => {
         startedCount++;
         return context.warn(
@@ -206,6 +219,7 @@ export async function runPlan(context: RestoreContext, data: DataRestore, plan: 
       await context.warn(`Not restored: ${labels}. To continue, run: ${finishCommand}`);
     throw error;
   }
+  // Wait until the new data of each replicated volume has been copied from its primary node (`holder`) to its standby.
   const replacedVolumes = plan.groups
     .flat()
     .flatMap(({ live, write }) =>

@@ -32,6 +32,7 @@ export function savedInventoryInput(
   random: Random,
 ): InventoryInput {
   const found = namespaces.map((namespace) => objectsOf(backup, namespace, revision, random));
+  // Every result has the same list of PersistentVolumes, so take that list from the first.
   return inventoryInputOf([...(found[0]?.volumes ?? []), ...found.flatMap(({ objects }) => objects)]);
 }
 

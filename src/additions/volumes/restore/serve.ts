@@ -32,6 +32,7 @@ export function serveRestore(handlers: OperationHandlers, options: ServeRestoreO
   handlers.handle(listSnapshots, ({ repository }, { signal }) => restic.open(repository, signal).snapshots());
   handlers.handle(listFiles, async ({ repository, snapshot, path = "" }, { signal }) => {
     const all = await restic.open(repository, signal).ls(snapshot, path);
+    // The first entry is `path` itself, which does not count towards the limit.
     return { entries: all.slice(0, maxListedFiles + 1), omitted: Math.max(0, all.length - maxListedFiles - 1) };
   });
   handlers.handle(describeStorage, async () => ({ baseDirectory }));
@@ -59,8 +60,8 @@ export function serveRestore(handlers: OperationHandlers, options: ServeRestoreO
     return found;
   });
   handlers.handle(stageData, (request, context) => node.stage(request, context));
-  // A commit moves the staged data into place. It is not aborted when its caller disconnects, because it is short and a
-  // partial commit leaves the volume unusable.
+  // A commit moves the staged data into place. The commit continues even if the client disconnects, because stopping
+  // halfway would leave the volume unusable, and finishing takes little time.
   handlers.handle(commitData, (request) => node.commit(request));
   handlers.handle(discardStage, async ({ target, stageId }) => {
     await node.discard(target, stageId);

@@ -1,7 +1,7 @@
 /**
- * Reads the files that are stored next to a backup archive: the key file, which contains the encrypted password for the
- * volume data, and the data manifests, which list the data that each backup saved. Both the CLI and the console use
- * this.
+ * Reads the files that are stored next to a backup archive, for the CLI and the web console:
+ * - The key file contains the encrypted password of the restic repository that stores the volume data.
+ * - Each backup's data manifest lists the data that the backup saved.
  */
 
 import type { Random } from "../../../env/random.ts";
@@ -19,6 +19,7 @@ import { lostKeyFileError, type Manifests } from "./contents.ts";
 import type { RestoreSource } from "./context.ts";
 import { objectsOfKind } from "./saved_inventory.ts";
 
+/** `to` is the path or URL of the backup destination, and `destination` reads the files there. */
 export interface SourceOptions extends Pick<Repository, "to" | "s3"> {
   readonly destination: Destination;
   /** The archive's file name. */
@@ -49,7 +50,8 @@ export async function readSource(options: SourceOptions): Promise<RestoreSource>
   const destination = { ...options.destination, list: async () => files };
   const path = `${to.replace(/\/+$/, "")}/${name}`;
   const keyFilePassword = await readKeyFile(destination, name, decryption);
-  // A backup without volume data has no key file. Use the password in its archive, to read earlier backups' data.
+  // A backup without volume data has no key file. Fall back to the password inside the archive, so that the volume data
+  // of earlier backups can still be read.
   const password = keyFilePassword ?? passwordIn(backup, random);
   if (password === undefined) return { path, backup, repository: undefined };
   const dataManifest = await readManifest(destination, name, password);

@@ -13,7 +13,7 @@ import { spaceNeeded } from "./space.ts";
 
 const progressEveryMs = 1000;
 
-/** Throws 507 if files of this total size do not fit in `parent`, which is "" for the root directory. */
+/** Throws a 507 error if files that total `bytes` do not fit in the directory `parent`. An empty `parent` means "/". */
 export async function checkFreeSpace(files: RestoreFiles, nodeName: string, parent: string, bytes: number) {
   const directory = parent || "/";
   const free = await files.freeBytes(directory);

@@ -2,7 +2,7 @@
  * Runs at the first start of a cluster that was restored from a backup, before any controller or kubelet. It:
  * - puts a "hold" (a marker that blocks pods) on each volume and host path whose data is not restored yet;
  * - decides which of the backup's nodes this server replaces (the "takeover");
- * - marks the other absent nodes as unreachable.
+ * - marks the remaining nodes as unreachable until they rejoin.
  */
 import type { Client } from "../../../client/client.ts";
 import { type Clock, rfc3339 } from "../../../env/clock.ts";
@@ -50,9 +50,10 @@ const hostLabelPattern =
   /^(beta\.kubernetes\.io|kubernetes\.io|node\.kubernetes\.io|node-role\.kubernetes\.io|wherry\.io)\//;
 
 /**
- * Decides which nodes this server replaces, without any I/O. If this host was one of the nodes, only the cluster store
- * was lost, so the other nodes are expected to rejoin with their data. On a new host, this server replaces every node
- * that the user did not map with --map-node.
+ * Decides which of the backup's nodes this server replaces, without any I/O.
+ * - If this host was one of those nodes, only the cluster store was lost. The other nodes are expected to rejoin with
+ *   their data.
+ * - If this host is new, this server replaces every node that the user did not map with --map-node.
  */
 export function planTakeover(
   { nodeMap: userNodeMap, paths }: Pick<ClusterPlan, "nodeMap" | "paths">,
@@ -67,9 +68,11 @@ export function planTakeover(
     names.map((name) => [name, mappedNode(userNodeMap, name) ?? (isExpected(name) ? name : nodeName)]),
   );
   const replacedNames = replacedNodes({ nodeName, nodeMap });
+  // Host paths from different nodes conflict if they would end up in the same place on one node.
   const conflictingPaths = collidingPaths(paths, (node) => successorOf({ nodeName, nodeMap }, node));
   const nodeMapFor = nodeMapExceptPaths(nodeMap, conflictingPaths);
   const labels: Takeover["labels"] = {};
+  // For each node that is expected to rejoin, what this server inherits if the user deletes that node instead.
   const expected: Takeover["expected"] = {};
   const pods: Takeover["pods"] = [];
   for (const { metadata } of nodes.filter((node) => node.metadata.name !== nodeName)) {
@@ -96,8 +99,8 @@ type NodeMapLookup = (spec: DeepReadonly<PodSpec>) => NodeMap;
 type Manifest = Takeover["pods"][number];
 
 /**
- * Returns a function that gives the node map for a pod spec. Workloads that mount one of `conflictingPaths` are not
- * remapped, because they would run on another workload's data.
+ * Returns a function that chooses the node map (old name to new name) for a pod spec. A spec that mounts one of
+ * `conflictingPaths` gets an empty map, because on the new node that path contains another workload's data.
  */
 const nodeMapExceptPaths =
   (nodeMap: NodeMap, conflictingPaths: readonly PendingPath[]): NodeMapLookup =>
@@ -139,23 +142,24 @@ function replacedNodes({ nodeName, nodeMap }: Pick<Takeover, "nodeName" | "nodeM
 export const clusterHoldData = { scope: "cluster" };
 
 /**
- * Whether the volume needs a hold until it is restored or checked. That is the case if:
- * - it has a backup to restore;
- * - this is the original host, where the volume may have moved since the backup, or be in use by a pod that the
- *   restored store does not know;
- * - this host has the name of the volume's node, and so may be the original host after an uninstall; or
- * - it backs an image's VOLUME path, which Docker would otherwise create empty.
+ * Whether the volume needs a hold until it is restored or checked. It does in each of these cases:
+ * - The backup has data for the volume.
+ * - This is the original host. Since the backup, the volume may have moved, or a new pod may have started using it.
+ * - This host has the same name as the volume's node, so it may be the original host with Wherry reinstalled.
+ * - The volume stores an image's VOLUME path. Without a hold, Docker would create the volume empty.
  *
  * Any other local volume needs no hold, because its missing directory keeps its pod from starting.
  */
 export const needsHold = ({ snapshot, volume, oldNode }: PendingVolume, { isSameHost, nodeName }: Takeover): boolean =>
   snapshot !== undefined || isSameHost || oldNode === nodeName || imageVolumeOf(volume) !== undefined;
 
-/** The command that restores the path and the rest of its group in a running cluster. */
+/**
+ * Returns the command that restores the host path in a running cluster, along with the other data that its pods use.
+ */
 export const pathCommand = (source: string, { namespace, path }: PendingPath): string =>
   `wherry restore ${source} --namespace ${namespace} --volume ${path} --in-place`;
 
-/** The command that restores the volume and the rest of its group in a running cluster. */
+/** Returns the command that restores the volume in a running cluster, along with the other data that its pods use. */
 export function volumeCommand(source: string, volume: PendingVolume["volume"] | undefined): string {
   const { namespace, name: claim } = volume?.spec.claimRef ?? {};
   return claim ? `wherry restore ${source} --namespace ${namespace} --volume ${claim} --in-place` : "wherry up";
@@ -219,9 +223,10 @@ export async function applyTakeover(options: TakeoverOptions, plan: ClusterPlan,
 }
 
 /**
- * Gives this server the labels, workloads and pods of a node that was expected to rejoin, but that the user has
- * deleted. `conflictingPaths` lists that node's host paths that already contain other data on this server. It is safe
- * to repeat after a crash.
+ * Replaces a node that was expected to rejoin, after the user has deleted it. This server inherits the node's labels,
+ * workloads and pods. Safe to repeat after a crash.
+ *
+ * A host path of the deleted node is in `conflictingPaths` if this server already has other data at that path.
  */
 export async function replaceDeletedNode(
   options: Pick<TakeoverOptions, "client" | "log">,
@@ -297,7 +302,8 @@ async function holdUntilRestored(
   const { name } = volume.metadata;
   const current = await getIfExists(client, persistentVolumeKind, { name });
   if (current === undefined) return;
-  // Turn off automatic failover, because the restored replication state may be older than the data on the nodes.
+  // Turn off automatic failover (`armed`), because the restored replication state may be older than the data on the
+  // nodes.
   if (replicaRecordOf(current)?.armed)
     await changeVolume(client, name, (latest) => {
       const record = replicaRecordOf(latest);

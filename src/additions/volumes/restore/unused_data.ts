@@ -1,6 +1,6 @@
 /**
- * Finds restored data that its workload no longer mounts. This can happen because a restore does not change existing
- * workloads. These functions do no I/O.
+ * Detects when a workload no longer mounts the data that is being restored for it. This can happen because a restore
+ * does not change existing workloads. These functions do no I/O.
  */
 import { writableMounts } from "../../inventory/host_path_items.ts";
 import type { Workload } from "../../inventory/workloads.ts";
@@ -10,13 +10,13 @@ import type { Member } from "./members.ts";
 export interface FormerConsumer {
   /** The workload's name. */
   readonly name: string;
-  /** Whether the workload now mounts other storage at the mount path of this bind mount or host path. */
+  /** Whether the workload now mounts other storage where it used to mount the restored host path. */
   readonly hasReplacedPath: boolean;
 }
 
 /**
- * Finds a workload that has stopped mounting the data that is being restored. `liveWorkloads` are the workloads in the
- * target namespace.
+ * Finds a workload that has stopped mounting the data that is being restored. `saved` describes that data as it was in
+ * the backup. `liveWorkloads` are the workloads in the target namespace.
  */
 export function formerConsumerOf(
   { saved, claimName }: Member,
@@ -32,6 +32,7 @@ export function formerConsumerOf(
   for (const savedWorkload of saved.workloads) {
     const current = liveWorkloads.filter(({ name }) => name === savedWorkload.name);
     if (current.length === 0 || current.some(usesData)) continue;
+    // A mount's `names` include its mount paths in the containers.
     const targets = mountsOf(savedWorkload).flatMap(({ names }) => names);
     const mounts = current.flatMap(({ spec }) => spec.containers.flatMap(({ volumeMounts = [] }) => volumeMounts));
     return { name: savedWorkload.name, hasReplacedPath: mounts.some(({ mountPath }) => targets.includes(mountPath)) };

@@ -1,10 +1,13 @@
 /**
- * Decides how `wherry undelete` gives a deleted claim its data back from the nodes' trash. It does no I/O;
- * undelete_steps.ts applies the plans. A replicated volume can have trash entries on several nodes: the data on its
- * holder (the node that served it), and secondary copies, which are the standby copies and snapshots on other nodes.
+ * Decides how `wherry undelete` recovers a deleted claim's data from the nodes' trash. It does no I/O;
+ * undelete_steps.ts applies the plans.
  *
- * A "record" is a volume's replication state, which is stored in an annotation of its PersistentVolume. A "hold" is a
- * stored marker that keeps pods from using data during an operation such as a restore.
+ * Terms:
+ * - Holder: the node that serves a replicated volume. Its standby is the node that receives periodic copies.
+ * - Secondary copy: a trash entry with a volume's copies or snapshots, on a node other than the holder.
+ * - Pool: the btrfs file system in which a node stores replicated volumes.
+ * - Record: a volume's replication state, stored in an annotation of its PersistentVolume.
+ * - Hold: a stored marker that keeps pods from using data during an operation such as a restore.
  */
 
 import type { PersistentVolume } from "../../../kinds/core/persistent_volume.ts";
@@ -54,7 +57,9 @@ export interface FallbackCopy {
   readonly copy?: string | undefined;
   /** The snapshot to use. Set if the node has snapshots but no standby copy. */
   readonly snapshot?: string | undefined;
-  /** The trash entry. Absent if the node missed the deletion, so that the copy is not in its trash. */
+  /**
+   * The copy's trash entry. Absent if the node was down during the deletion, and has not moved the copy to its trash.
+   */
   readonly entry?: NodeEntry | undefined;
 }
 
@@ -62,7 +67,7 @@ export interface ClaimState extends DeletedClaim {
   /** The existing claim that has replaced the deleted claim, if any, and the volume that is bound to it. */
   readonly currentClaim: Claim | undefined;
   readonly currentVolume: Volume | undefined;
-  /** The copies on nodes that missed the deletion. */
+  /** The copies that are still in a node's pool instead of its trash, because the node was down during the deletion. */
   readonly poolCopies: readonly FallbackCopy[];
 }
 
@@ -106,7 +111,7 @@ export const createdAtMsOf = (volume: Volume | undefined): number =>
 
 const maxOriginKeys = 8;
 
-/** Builds the annotation value that identifies which deleted data an undeleted volume contains. */
+/** Builds the origin annotation for an undeleted volume. The annotation records where the volume's data came from. */
 export function originFor({ key, oldVolume, deletion }: DeletedClaim): Origin {
   const earlierKeys = (oldVolume && originOf(oldVolume)?.keys) ?? [];
   const keys = [...new Set([key, ...earlierKeys])].slice(0, maxOriginKeys);
@@ -149,7 +154,10 @@ export function planData(state: ClaimState, context: PlanContext): DataPlan {
   return missingBecause(`this data cannot be bound again; copy it from ${entry.path} on node ${entry.nodeName}`);
 }
 
-/** Whether the holder was lost while deleting the volume. The PersistentVolume then stays until the holder returns. */
+/**
+ * Whether a replicated volume is stuck in deletion because its holder does not respond. `retentionMsByNode` has only
+ * the nodes that responded. The PersistentVolume remains until the holder returns.
+ */
 const isDeletionStuck = (volume: Volume, { retentionMsByNode }: TrashContents) =>
   volume.metadata.deletionTimestamp !== undefined &&
   replicaRecordOf(volume) !== undefined &&
@@ -166,8 +174,8 @@ function planForExistingVolume(
   const { claimRef, persistentVolumeReclaimPolicy: policy } = existingVolume.spec;
   const recovery = recoveryOf(existingVolume);
   const nodeName = recovery?.nodeName ?? nodeOf(existingVolume) ?? nodeOfVolume(existingVolume) ?? "";
-  // Check whether a later restore moved the wanted data to the trash. That entry records the volume as it was before
-  // the restore.
+  // A later restore may have replaced the requested data and moved it to the trash. Look for such a trash entry. Its
+  // `volume` is the PersistentVolume as it was before that restore.
   const replacedEntry = trash.deletions
     .flatMap((each) => each.entries)
     .filter(({ reason, trashedAtMs }) => reason === "restored" && trashedAtMs > deletion.deletedAtMs)
@@ -197,8 +205,9 @@ function planForExistingVolume(
     return { action: "wait", why: `its volume ${name} is still being deleted` };
   if (currentClaim?.spec.volumeName === name && currentClaim.metadata.deletionTimestamp !== undefined)
     return { action: "wait", why: "it is still being deleted, which finishes when no pod uses it" };
-  // Only a cluster restore re-creates a claim with its old UID. Trash entries that the restore did not update, such as
-  // those on other nodes, still have that UID as their key.
+  // Detect a claim that a cluster restore has re-created with other data. Only a cluster restore reuses the claim's old
+  // UID. The deleted data may still be in the trash under that UID, because the restore does not update every trash
+  // entry (for example, those on other nodes).
   const isRestored = currentClaim?.metadata.uid === state.key;
   const leftoverEntry = entry ?? deletion.entries.find((each) => isRestored && dataKeyOf(each) === state.key);
   if (leftoverEntry !== undefined && leftoverEntry.id !== recovery?.id)
@@ -251,7 +260,8 @@ function planRecovery(
   const { spec } = editable(entry.volume);
   const record = replicaRecordOf(entry.volume);
   if (record !== undefined) {
-    // Reset the state, because the standby's copy is valid only after the holder has confirmed it again.
+    // Reset the replication state to "Copying", or to "Alone" if there is no standby. The standby's copy cannot be
+    // trusted until the holder has confirmed it again.
     const canResetState = record.state !== "Conflict" && record.state !== "Promoting";
     const next = canResetState ? ({ state: record.standby ? "Copying" : "Alone", reason: undefined } as const) : {};
     const volume = volumeFor(state, entry.volume, volumeName, { ...record, ...next }, context.nowMs);
@@ -261,7 +271,7 @@ function planRecovery(
   if (localPathLocation(entry.volume) !== undefined) {
     path = `${parentOf(originalPath)}/${volumeName}_${namespace}_${name}`;
     spec.local = { ...spec.local, path };
-    // The node may have been renamed since.
+    // Rewrite the node affinity, because the node may have been renamed since the deletion.
     const matchExpressions = [{ key: "kubernetes.io/hostname", operator: "In", values: [nodeName] }];
     spec.nodeAffinity = { required: { nodeSelectorTerms: [{ matchExpressions }] } };
   }
@@ -280,7 +290,7 @@ function planFromFallback(
   const record = old && replicaRecordOf(old);
   const fallbacks = secondaryCopies.flatMap((entry): FallbackCopy[] => {
     const { nodeName, trashedAtMs, pool } = entry;
-    // Older Wherry releases did not record the contents of a secondary copy, and trashed only the standby's copy.
+    // An entry without `pool` comes from an older Wherry release. Such an entry always contains the standby's copy.
     if (pool === undefined) return [{ nodeName, entry, timeMs: trashedAtMs }];
     const copy = newestOfGroup(entry, trash);
     if (copy !== undefined) return [{ nodeName, entry, copy, timeMs: parseCopyName(copy)?.takenAtMs ?? 0 }];
@@ -321,8 +331,9 @@ function planFromFallback(
 }
 
 /**
- * Returns the newest copy that was taken at the same instant as copies of all the other deleted volumes in its group
- * (the volumes that the same pods use) on this node. Falls back to the entry's newest copy.
+ * Chooses which of the entry's copies to recover. Volumes that the same pods use form a group, and are copied at the
+ * same instant in "rounds". This returns the copy from the newest complete round. A round is complete if this node has
+ * its copy for every deleted volume of the group. If no round is complete, it returns the entry's newest copy.
  */
 function newestOfGroup({ nodeName, volume, pool }: NodeEntry, { deletions }: TrashContents): string | undefined {
   const group = replicaRecordOf(volume)?.group ?? [];
@@ -390,8 +401,8 @@ function volumeFor(
   );
   annotations[originAnnotation] = JSON.stringify(originFor({ ...deletedClaim, oldVolume: old }));
   if (record !== undefined && spec.csi !== undefined) {
-    // Drop the other fields, which describe a group and a standby that may be gone. The leader and the holder write
-    // them again.
+    // Keep only these fields of the record. The rest describe a group and a standby that may no longer exist, and the
+    // cluster leader and the holder will write them again. `armed: false` turns off automatic failover.
     const { version, sequence, epoch, holder, standby, state, reason } = record;
     const promotion = record.promotion && { ...record.promotion, followers: undefined };
     const retainedFields = { version, sequence, epoch, holder, standby, state, reason, promotion };
@@ -419,7 +430,10 @@ export function claimFor({ volume }: NodeEntry): Claim {
   return { apiVersion: "v1", kind: "PersistentVolumeClaim", metadata, spec, status: {} } as unknown as Claim;
 }
 
-/** Whether a claim like `currentClaim`, which a StatefulSet may create again, would bind to the volume. */
+/**
+ * Whether the volume satisfies the size and modes that `currentClaim` requests. This matters because a StatefulSet may
+ * re-create the claim with the same spec.
+ */
 export function wouldBind(currentClaim: Claim, { spec }: PersistentVolume | Volume): boolean {
   const requestedSize = parseQuantity(currentClaim.spec.resources?.requests?.storage ?? "0");
   return (

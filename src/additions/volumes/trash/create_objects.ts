@@ -22,8 +22,9 @@ export function kindOf({ plural, object: { apiVersion, kind } }: KeptObject): An
 }
 
 /**
- * Creates the missing objects, and returns whether all were restored. That fails if an object cannot be created, or if
- * a Secret or ConfigMap already exists with other data.
+ * Creates the missing `objects`. `originals` are the same objects as they were before the deletion, with their UIDs and
+ * owner references. Returns false if an object cannot be created, or if a Secret or ConfigMap already exists with
+ * different data.
  */
 export async function createObjects(
   context: Context,

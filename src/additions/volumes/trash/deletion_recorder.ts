@@ -1,7 +1,7 @@
 /**
  * Saves the API objects of a namespace or claim just before they are deleted, so that `wherry undelete` can re-create
- * them. The objects of one deletion form a "kept record" (kept_objects.ts), which is removed when it expires. This runs
- * on the leader.
+ * them. The objects of one deletion form a "deletion record" (kept_objects.ts), which is removed when it expires. This
+ * runs on the leader.
  */
 
 import { createHash } from "node:crypto";
@@ -69,7 +69,10 @@ export class DeletionRecorder {
     this.#expiry = new Expiry(options.clock, options.retentionMs);
   }
 
-  /** Saves the namespace's objects. Throws if the namespace controller should try again before it deletes anything. */
+  /**
+   * Saves the namespace's objects. Throws on a temporary failure, so that the namespace controller retries before it
+   * deletes anything.
+   */
   async saveNamespace(namespace: Observed<Namespace>, kinds: readonly AnyKind[]): Promise<void> {
     const { name, uid, resourceVersion } = namespace.metadata;
     await this.#save({ kind: "namespace", namespace: name, name, uid }, async (isLastTry) => {
@@ -89,7 +92,7 @@ export class DeletionRecorder {
     });
   }
 
-  /** Saves the claim. Throws if its deletion should wait for another attempt. */
+  /** Saves the claim. Throws on a temporary failure, so that the claim is not deleted before the next attempt. */
   async saveClaim(claim: Observed<PersistentVolumeClaim>): Promise<void> {
     const { namespace = "", name, uid } = claim.metadata;
     if (claim.status.phase !== "Bound") return;
@@ -142,14 +145,14 @@ export class DeletionRecorder {
         const summary = { id, ...subject, deletedAtMs, retentionMs, objectCount: objects.length, claims };
         await this.#mutex.run("save", async () => {
           const { summaries } = await listKeptRecords(client);
-          // Keep an earlier leader's record, because it was made before any object was removed.
+          // If a previous leader already saved this record, do not overwrite it. That leader still saw all the objects.
           if (summaries.some((each) => each.id === id)) return;
           for (const dropped of recordsToDrop(summaries, packed.length)) {
             log.warn("dropping deleted objects early because too many are kept", { namespace: dropped.namespace });
             await removeKeptRecord(client, dropped.id);
           }
           await saveKeptRecord(client, { ...summary, omitted: [...omitted] }, packed);
-          // Start the retention timer. The first call for an ID does that, so the result is not needed.
+          // `isExpired` is called only for its side effect: the first call for an ID starts the retention timer.
           this.#expiry.isExpired(id, deletedAtMs);
         });
       }
@@ -205,8 +208,11 @@ function trimToSizeLimit({ objects, omitted }: CollectedObjects): CollectedObjec
 }
 
 /**
- * Returns the records to drop to make space for a new record. PVC records are dropped first, because a PVC can be
- * reconstructed from its volume. Namespaces with volumes are dropped last. Within each class, the oldest goes first.
+ * Returns the records to drop to make space for a new record. They are dropped in this order, oldest first within each
+ * category:
+ * 1. Records of PVCs, because a PVC can be reconstructed from its volume.
+ * 2. Records of namespaces without volumes.
+ * 3. Records of namespaces with volumes.
  */
 function recordsToDrop(summaries: readonly KeptSummary[], newBytes: number): KeptSummary[] {
   const rank = ({ kind, claims }: KeptSummary) => (kind === "pvc" ? 0 : claims.length === 0 ? 1 : 2);

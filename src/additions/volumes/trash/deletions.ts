@@ -17,18 +17,17 @@ import { separateDeletions } from "./repeated_deletions.ts";
 export type NodeEntry = TrashListing["entries"][number] & {
   readonly nodeName: string;
   /**
-   * The key of this entry's data, if that key is not the claim's UID. Entries are normally keyed by that UID. But a
-   * cluster restore can bring a claim back, so the same UID can be deleted twice. The earlier deletion then needs its
-   * own key.
+   * Replaces the claim's UID as the key that groups this entry with the others of its deletion. A cluster restore can
+   * bring a claim back, so the same UID can be deleted twice. The entries of the earlier deletion then get this key.
    */
   readonly ownKey?: string;
-  /** Set if the entry neither expires nor is purged under disk pressure. */
+  /** Why the entry is exempt from expiry and from purging under disk pressure. Absent if it is not exempt. */
   readonly keptBecause?: KeepReason | undefined;
 };
 
 export interface Deletion {
   readonly id: string;
-  /** "path" is a bind mount or a host path, and its name is the path. */
+  /** What was deleted. "path" means a bind mount or a host path, in which case `name` is that path. */
   readonly kind: "namespace" | "pvc" | "path";
   readonly namespace: string;
   readonly name: string;
@@ -43,8 +42,8 @@ export interface Deletion {
   /** A summary of the saved API objects. Undefined if the trash has only data. */
   readonly kept: KeptSummary | undefined;
   /**
-   * The trash entries with the data. A replicated volume has one entry for each node that had its data, a copy of it or
-   * snapshots.
+   * The trash entries that contain the data. A replicated volume has an entry on its primary node (the "holder"), and
+   * one on each other node that had copies or snapshots of it.
    */
   readonly entries: readonly NodeEntry[];
 }
@@ -54,7 +53,7 @@ export interface TrashContents {
   readonly deletions: readonly Deletion[];
   /** The trash retention period of each node that responded. */
   readonly retentionMsByNode: ReadonlyMap<string, number>;
-  /** The nodes that run an older Wherry release, on which even replaced data expires from the trash. */
+  /** The nodes that run an older Wherry release. On these nodes, no trash entry is exempt from expiry. */
   readonly outdatedNodes: ReadonlySet<string>;
   /** The error of each node that did not respond. */
   readonly unreachable: ReadonlyMap<string, string>;
@@ -78,7 +77,7 @@ export async function listDeletions(
       return listing.entries.map((entry) => ({ ...entry, nodeName }));
     } catch (error) {
       if (error instanceof StatusError && error.code === 403) throw error;
-      // A node that runs an older Wherry release has no trash.
+      // 501 means that the node's Wherry release is too old to have a trash.
       if (error instanceof StatusError && error.code === 501) {
         retentionMsByNode.set(nodeName, 0);
         outdatedNodes.add(nodeName);
@@ -131,9 +130,9 @@ export async function listDeletions(
 }
 
 /**
- * Removes a deletion from its group if an older one has the same name and group. This happens if an operation was
- * interrupted and repeated: only the older entry has the workload's data, and the newer one has what the interrupted
- * attempt wrote. `all` must be sorted newest first.
+ * Clears a deletion's `group` if an older deletion has the same name and group. This happens if an operation was
+ * interrupted and repeated. Only the older deletion has the workload's data; the newer deletion has the data that the
+ * interrupted attempt wrote. `all` must be sorted newest first.
  */
 function ungroupIfRepeated(deletion: Deletion, index: number, all: readonly Deletion[]): Deletion {
   const { group, namespace, name } = deletion;

@@ -18,8 +18,8 @@ export class Expiry {
   }
 
   /**
-   * Whether the item has expired. The first call for an item computes its remaining time, which is then measured on the
-   * monotonic clock, so that a later jump of the wall clock never shortens it.
+   * Whether the item has expired. The first call for an item starts a timer for the rest of its retention period. The
+   * timer uses the monotonic clock, so a later jump of the wall clock cannot make the item expire early.
    */
   isExpired(id: string, trashedAtMs: number): boolean {
     const retentionMs = this.#retentionMs;

@@ -1,6 +1,7 @@
 /**
- * Works out what else an undelete of claims affects: which existing claims have replaced them, and which other data the
- * same workloads used and must be restored with them. These functions do no I/O.
+ * Works out what else is affected when claims are undeleted, without any I/O:
+ * - which existing claims have replaced the deleted claims;
+ * - which other data must be restored too, because the same workloads used it.
  */
 import { type InventoryInput, takeInventory } from "../../inventory/inventory.ts";
 import type { Item } from "../../inventory/item.ts";
@@ -14,6 +15,7 @@ import { originOf, usedWithOf } from "./marks.ts";
 /** The current state of one namespace. */
 export interface NamespaceState {
   readonly input: InventoryInput;
+  /** The namespace's stored data, such as its volumes and host paths. */
   readonly items: readonly Item[];
   readonly workloads: readonly Workload[];
 }
@@ -28,16 +30,17 @@ export const namespaceStateOf = (input: InventoryInput): NamespaceState => ({
 const sameDeletionWindowMs = 60_000;
 
 /**
- * Reads an image volume's service and path from the PersistentVolume, because any user can write the claim's
- * annotation. Here, an "image volume" is the anonymous volume behind a VOLUME path of a Compose service's image, not
- * Kubernetes' `image` volume source. Its `slot` identifies the service replica.
+ * Returns an image volume's Compose service, mount path and `slot` (the ID of the service's replica). An "image volume"
+ * is the anonymous volume behind a Dockerfile's VOLUME path, not Kubernetes' `image` volume source.
+ *
+ * This reads the PersistentVolume's annotation, because any user can write the claim's annotation.
  */
 const imageVolumeInfoOf = (volume: Volume | undefined) => volume && imageVolumeOf(volume);
 const isSamePath = (a: ImageVolume | undefined, b: ImageVolume) => isSameService(a, b) && a?.path === b.path;
 
 /**
- * Pairs each deleted claim with the existing claim that replaced it: by name, or for an image volume by service and
- * path.
+ * Pairs each deleted claim with the existing claim that replaced it. Ordinary claims are matched by name. Claims of
+ * image volumes are matched by service and mount path.
  */
 export function pairWithCurrentClaims(
   deletedClaims: readonly DeletedClaim[],
@@ -90,8 +93,8 @@ function successorsOf({ oldVolume, deletion }: DeletedClaim, { items, workloads 
     (originOf(volume)?.deletedAtMs ?? Number.POSITIVE_INFINITY) > createdAtMsOf(oldVolume);
   const rank = (item: Item) =>
     imageVolumeInfoOf(item.volume)?.slot === image.slot ? 0 : isOfConcurrentReplica(item) ? 2 : 1;
-  // Replace another replica's volume only if every pod already has a volume. No pod would then mount an additional
-  // volume, so the undeleted data would stay unused until a restart.
+  // Another replica's volume is a candidate only if every pod already has a volume. In that case, one of those volumes
+  // must be replaced, or no pod would mount the undeleted data until a restart.
   return samePathVolumes
     .filter((item) => (podCount > 0 && samePathVolumes.length >= podCount) || !isOfConcurrentReplica(item))
     .sort((a, b) => rank(a) - rank(b));
@@ -106,13 +109,13 @@ export interface RelatedClaim {
 export interface GroupPlan {
   /** The claims that were deleted together with the requested data, and must be restored with it. */
   readonly additionalClaims: readonly RelatedClaim[];
-  /** Other claims in the trash that a pod needs, and will wait for. */
+  /** Other claims that stay in the trash although a pod needs them. The pod waits until they are undeleted too. */
   readonly awaitedClaims: readonly RelatedClaim[];
-  /** The existing volumes and paths that would be kept, although their data is from a different time. */
+  /** Existing volumes and paths that the same pods use. Their data is from a different time than the requested data. */
   readonly mismatchedItems: readonly Item[];
-  /** The claims that a deleted workload used with the requested data, and whose matching data no longer exists. */
+  /** Other claims that a deleted workload also used. The trash has no data for them from the same point in time. */
   readonly lostClaimNames: readonly string[];
-  /** The claims that were deleted at the same time, when it is unknown whether the same pods used them. */
+  /** Other claims that were deleted at the same time. It is unknown whether the same pods used them. */
   readonly possiblyRelatedNames: readonly string[];
 }
 
@@ -191,6 +194,8 @@ export function planGroup(
       else if (successor !== undefined || (volume !== undefined && isFromAnotherTime(volume, state)))
         mismatchedItems.add(item);
     }
+    // If no workload uses the claim any more, fall back to the annotation that lists the claims mounted together with
+    // it.
     const annotatedClaimNames = consumers.length === 0 ? oldVolume && usedWithOf(oldVolume) : undefined;
     for (const name of annotatedClaimNames ?? []) {
       if (states.some((each) => each.claim.metadata.name === name)) continue;
@@ -253,6 +258,10 @@ function isFromTemplate(claimName: string, { statefulSets = [] }: InventoryInput
   );
 }
 
+/**
+ * Whether the item is application data that must stay consistent with its workload's other data. `coverage.action` says
+ * how backups treat the item.
+ */
 const isGroupMember = ({ kind, coverage: { action } }: Item) =>
   kind !== "dump" && kind !== "image" && action !== "system" && action !== "on-request" && action !== "unsupported";
 

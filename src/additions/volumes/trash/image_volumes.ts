@@ -25,7 +25,7 @@ export function imageVolumeTrash({ trash, docker, disk, directories }: Options) 
     remove: (path) => directories.remove(path),
     prepareRecovery: ({ originalPath }) => disk.makeDirectory(parentOf(originalPath)),
     async afterRecovery({ volume }) {
-      // Docker adopts the data that it finds in a new volume's directory.
+      // Re-create the Docker volume. Docker keeps the recovered files that are already in the volume's directory.
       const imageVolume = imageVolumeOf(volume);
       if (imageVolume !== undefined) await docker.ensure(imageVolume.dockerVolume);
     },

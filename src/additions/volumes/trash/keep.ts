@@ -1,7 +1,8 @@
 /**
- * Decides whether a trash entry may expire, and how early it may be purged when the disk is low on space. It applies
- * the rules of `whyKeep` in inventory/gate.ts, and does no I/O. A replicated volume's holder is the node that served
- * it.
+ * Decides whether a trash entry may expire, and in which order entries are purged when the disk is low on space. It
+ * applies the rules of `whyKeep` in inventory/gate.ts, and does no I/O.
+ *
+ * The "holder" is the primary node of a replicated volume.
  */
 import { type KeepReason, type PlannedDeletion, whyKeep } from "../../inventory/gate.ts";
 import { backupStatusOf } from "../../wherry_api/storage/volume_backup.ts";
@@ -15,21 +16,23 @@ export interface EntryState {
 }
 
 /**
- * "has the data": the holder's trash has the volume. "responds": the holder is reachable, but its trash does not have
- * the volume. "lost": the holder is unreachable.
+ * - "has the data": the volume is in the holder's trash.
+ * - "responds": the holder is reachable, but the volume is not in its trash.
+ * - "lost": the holder is unreachable.
  */
 type HolderState = "has the data" | "responds" | "lost";
 
 /**
  * Whether the entry is a secondary copy of a deleted replicated volume: a standby copy or snapshots on a node other
- * than the holder.
+ * than the holder. Such entries are stored with the reason "replaced".
  */
 export const isSecondaryCopy = ({ reason, storage }: TrashEntry): boolean =>
   reason === "replaced" && storage === poolStorage;
 
 /**
- * Returns a key that is shared by all entries of one volume's data: the deleted claim's UID, or else the entry's ID.
- * `ownKey` replaces the UID if the claim was deleted again later.
+ * Returns the key that groups the trash entries of one deleted volume. The key is normally the deleted claim's UID, and
+ * falls back to the entry's ID. If the same claim was deleted twice, the earlier deletion's entries use `ownKey`
+ * instead.
  */
 export const dataKeyOf = (entry: TrashEntry & { readonly ownKey?: string }): string =>
   entry.ownKey ??
@@ -60,30 +63,32 @@ export function holderStateOf(secondaryCopy: TrashEntry, holderTrash: readonly T
 }
 
 /**
- * Returns what replaced the entry's data, and the ID of the operation that did so. An undelete replaces a volume by
- * deleting its claim, so in that case both are read from the volume's annotation.
+ * Returns a description of the data that replaced this entry (`replacement`), and the ID of the replacing operation
+ * (`group`). These are normally fields of the entry. But an undelete replaces a volume by deleting its claim, which
+ * produces an ordinary "deleted" entry, so it stores the two fields in an annotation on the volume.
  */
 export function replacementInfoOf(entry: TrashEntry): Pick<TrashEntry, "replacement" | "group"> {
   return (entry.reason === "deleted" || isSecondaryCopy(entry) ? replacedOf(entry.volume) : undefined) ?? entry;
 }
 
 /**
- * Describes a purge of the entry as input for `whyKeep`. `isReleased` means that the user chose to delete the data, so
- * that even its last copy may be purged.
+ * Builds the input for `whyKeep`, which decides whether the entry (the `target`) may be purged. `isReleased` is
+ * unrelated to the PV phase: it means that the user chose to delete the data, so even its last copy may be purged.
  */
 function plannedDeletionOf(entry: TrashEntry, { isEmpty, holder }: EntryState): PlannedDeletion {
   const target = { timeMs: entry.trashedAtMs, isGood: true };
+  // `isDerivedFromTarget`, the second argument, is true if the new data includes everything that the entry has.
   const replacedBy = (timeMs: number, isDerivedFromTarget: boolean) => ({
     target,
     remainingCopies: [],
     replacement: { timeMs, isGood: true, isDerivedFromTarget },
   });
-  // Nothing is lost if the directory is empty, or if it is the source of a move, whose copy was verified.
+  // Purging loses nothing if the directory is empty, or if its data was moved elsewhere and verified there.
   if (isEmpty === true || entry.reason === "moved") return replacedBy(target.timeMs, true);
   const { replacement } = replacementInfoOf(entry);
   if (replacement !== undefined) return replacedBy(replacement.timeMs, false);
-  // The data was replaced, but the entry does not say by what, for example after a restore by an older Wherry release.
-  // Assume that the new data lacks some of it, so that the entry is kept.
+  // The data was replaced, but the entry has no details of the replacement. This happens, for example, after a restore
+  // by an older Wherry release. Keep the entry, because it may have writes that the new data lacks.
   if (entry.pool?.hasKeptData || (entry.reason !== "deleted" && !isSecondaryCopy(entry)))
     return replacedBy(target.timeMs, false);
   if (!isSecondaryCopy(entry)) return { target, remainingCopies: [], isReleased: true };

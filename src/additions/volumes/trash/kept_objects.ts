@@ -27,14 +27,15 @@ const Summary = z.object({
   objectCount: z.number(),
   /** The claims that had a volume. */
   claims: z.array(z.object({ name: z.string(), uid: z.string(), volumeName: z.string() })),
-  /** The objects that could not be kept, and why. */
+  /** The objects that could not be saved, and why. */
   omitted: z.array(z.string()),
   /**
-   * The ID shared by the data that one operation, such as a restore, replaced together. Set only in the record that
-   * `wherry undelete` saves before it starts, which lets it resume after the data has left the node's trash.
+   * An ID that links the volumes and paths replaced by one operation, such as a restore. Set only in a resume record.
+   * `wherry undelete` saves such a record before it takes data out of a node's trash, so that it can resume if it is
+   * interrupted.
    */
   group: z.string().optional(),
-  /** The node whose trash had the data. Set in the same case as `group`. */
+  /** The node whose trash had the data. Set only in a resume record. */
   nodeName: z.string().optional(),
   /** The number of Secrets that the record is split into. */
   parts: z.number(),
@@ -93,7 +94,7 @@ function summaryOf({ data }: Observed<Secret>): KeptSummary[] {
 export interface KeptListing {
   /** Oldest first. */
   readonly summaries: readonly KeptSummary[];
-  /** Records that were not completely written or removed. */
+  /** Records without a summary, which an interrupted save or removal left behind. */
   readonly incomplete: readonly { readonly id: string; readonly createdAtMs: number }[];
 }
 

@@ -20,26 +20,27 @@ export type Recovery = z.infer<typeof Recovery>;
 export const originAnnotation = "wherry.io/undeleted";
 const Origin = z.object({
   /**
-   * The data's key in the trash (see `dataKeyOf`), followed by its keys from earlier undeletes. Nodes that were down
-   * during those undeletes still use the earlier keys.
+   * The keys that have identified this data in the trash (see `dataKeyOf`), newest first. Data that was deleted and
+   * undeleted repeatedly has several. The older keys are kept because a node that was down at the time still uses them.
    */
   keys: z.array(z.string()),
   /** The period during which the data was in use. */
   createdAtMs: z.number(),
   deletedAtMs: z.number(),
   /**
-   * Set if this volume came back because the user undeleted another claim. `name` is the name that the user requested,
-   * and `id` identifies this volume's own deletion.
+   * Set only if this volume was undeleted along with another claim. `name` is that other claim, and `id` is the ID of
+   * this volume's own deletion.
    */
   along: z.object({ name: z.string(), id: z.string() }).optional(),
 });
 export type Origin = z.infer<typeof Origin>;
 
 /**
- * Set on a volume whose claim an undelete is about to delete. The user did not ask to delete that data, so it never
- * expires from the trash.
+ * Marks a volume that an undelete is about to replace with older data. The volume moves to the trash, but never expires
+ * there, because the user did not ask to delete it.
  */
 export const replacedAnnotation = "wherry.io/replaced";
+/** `replacement` describes the data that takes the volume's place, and `group` is the ID of the undelete. */
 const Replaced = z.object({ replacement: Replacement, group: z.string() });
 export type Replaced = z.infer<typeof Replaced>;
 

@@ -12,6 +12,7 @@ const dayMs = 24 * hourMs;
 const base = "/mnt/ssd";
 
 async function setUp({ clock, random, log, signal }: Simulation, retentionMs = 7 * dayMs) {
+  // Advances the simulated clock until `work` settles.
   const complete = <T>(work: Promise<T>) => clock.complete(work, 60_000);
   const files = new SimPodFiles();
   const directories = new SimStorageDirectories(files);
@@ -22,6 +23,7 @@ async function setUp({ clock, random, log, signal }: Simulation, retentionMs = 7
   const paths = { dataDir: "/data", baseDirectory: "/data/storage" };
   let stop = new AbortController();
   signal.addEventListener("abort", () => stop.abort());
+  // Starts a NodeTrash. A second call stops the previous instance, which simulates a restart.
   const start = (isClaimRestored?: () => Promise<boolean>) => {
     stop.abort();
     stop = new AbortController();
@@ -40,6 +42,7 @@ async function setUp({ clock, random, log, signal }: Simulation, retentionMs = 7
     void trash.run(stop.signal);
     return trash;
   };
+  // Creates a volume with one file, and moves it to the trash.
   const put = async (trash: NodeTrash, name: string, storage?: string) => {
     await directories.create(`${base}/${name}`);
     await files.writeFile(`${base}/${name}/file`, new TextEncoder().encode(name), 0o644);
@@ -47,6 +50,7 @@ async function setUp({ clock, random, log, signal }: Simulation, retentionMs = 7
     await clock.advance(1000);
     return complete(trash.put({ path: `${base}/${name}`, reason: "deleted", volume, ...(storage ? { storage } : {}) }));
   };
+  // Lists the names of the volumes in the trash.
   const names = async (trash: NodeTrash) => (await complete(trash.list())).map(({ volume }) => volume.metadata.name);
   return { clock, complete, files, directories, disk, diskStats, start, put, names };
 }
@@ -178,12 +182,14 @@ test("under disk pressure, purges redundant data first and never purges replaced
       const volume = { metadata: { name }, spec: {} } as TrashItem["volume"];
       await complete(trash.put({ path: `${base}/${name}`, volume, ...item }));
     };
+    // "restored" is data that a restore replaced. "moved" is redundant, because the data now exists elsewhere.
     await put("restored", { reason: "restored", replacement: { timeMs: 0 } });
     await put("legacy", { reason: "restored" });
     await put("deleted", { reason: "deleted" });
     await put("moved", { reason: "moved" });
     await complete(trash.purgeLeastValuable(base));
     expect(await names(trash)).toEqual(["restored", "legacy", "deleted"]);
+    // An empty directory (the last argument) expires even though it was replaced.
     await put("empty", { reason: "replaced", replacement: { timeMs: 0 } }, true);
     await clock.advance(2 * hourMs);
     diskStats.stats = { ...diskStats.stats, availableBytes: 0 };

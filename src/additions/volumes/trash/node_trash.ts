@@ -41,9 +41,13 @@ export interface NodeTrashOptions {
   readonly directories: StorageDirectories;
   readonly diskStats: DiskStats;
   readonly dataDir: string;
-  /** The default directory of local volumes. Its trash is found even if the data directory was replaced. */
+  /**
+   * The default directory of local volumes. Its trash is always searched, even if the index file in `dataDir` was lost.
+   */
   readonly baseDirectory: string;
-  /** 0 turns the trash off, except for data that must be kept. */
+  /**
+   * How long entries stay in the trash. With 0, data is deleted at once, unless `whyKeepEntry` exempts it from expiry.
+   */
   readonly retentionMs: number;
   /** The kubelet's eviction thresholds. */
   readonly thresholds: readonly Threshold[];
@@ -56,7 +60,7 @@ export interface NodeTrashOptions {
 }
 
 export const trashDirectoryName = ".trash";
-/** The name of the file in the data directory that lists the other directories with a trash. */
+/** The name of the index file, which is stored in `dataDir`. It lists the directories that contain a `.trash`. */
 export const trashIndexName = "trash.json";
 export const TrashIndex = z.object({ version: z.literal(1), baseDirectories: z.array(z.string()) });
 
@@ -108,9 +112,9 @@ export class NodeTrash implements Trash {
     const dockerVolume = volume && imageVolumeOf(volume)?.dockerVolume;
     if (baseDirectory !== undefined || dockerVolume !== nameOf(directory))
       return this.#put(item, baseDirectory ?? directory);
-    // The path is DOCKER-ROOT/volumes/NAME/_data. The trash goes in DOCKER-ROOT, because Docker removes NAME with the
-    // volume, and treats every directory in DOCKER-ROOT/volumes (`volumesDirectory`) as a volume. If `volumesDirectory`
-    // is a separate mount, the move fails with EXDEV, and the trash goes in `volumesDirectory` instead.
+    // This is a Docker volume, at DOCKER-ROOT/volumes/NAME/_data. Put its trash in DOCKER-ROOT, because the two
+    // directories below are unsuitable: Docker deletes NAME with the volume, and treats every directory in `volumes` as
+    // a volume. Fall back to `volumes` only if it is a separate mount, which makes the move fail with EXDEV.
     const volumesDirectory = parentOf(directory);
     const dockerItem = nameOf(path) === "_data" ? { ...item, storage: dockerStorage } : item;
     return this.#put(dockerItem, parentOf(volumesDirectory)).catch((error: unknown) => {
@@ -159,14 +163,14 @@ export class NodeTrash implements Trash {
       onPurgedEarly?.(entry, false);
       return undefined;
     }
-    // Start the retention timer. The first call for an ID does that, so the result is not needed.
+    // `isExpired` is called only for its side effect: the first call for an ID starts the retention timer.
     this.#expiry.isExpired(id, entry.trashedAtMs);
     this.#wakeUp.abort();
     log.info("moved a volume's data to the trash", { volume: metadata.name, reason: entry.reason, path: entry.path });
     return entry;
   }
 
-  /** Whether the entry is a directory without files, such as that of a claim that was created again and never used. */
+  /** Whether the entry is an empty directory. For example, a re-created claim may never have been used. */
   async isEmpty({ path, storage, hostPath }: TrashEntry): Promise<boolean> {
     if (storage === poolStorage || hostPath !== undefined) return false;
     return this.#options.directories.list(path).then(
@@ -176,6 +180,7 @@ export class NodeTrash implements Trash {
   }
 
   async #stateOf(entry: TrashEntry): Promise<EntryState> {
+    // A replica may be the last copy of its volume, so check the trash of the volume's primary node (the "holder").
     const holder = isSecondaryCopy(entry) ? replicaRecordOf(entry.volume)?.holder : undefined;
     if (holder === undefined) return { isEmpty: await this.isEmpty(entry) };
     return { holder: holderStateOf(entry, await this.#options.listOnNode?.(holder).catch(() => undefined)) };
@@ -224,8 +229,8 @@ export class NodeTrash implements Trash {
   }
 
   /**
-   * Adds the trash directory that would receive this volume's data to the index, if the directory exists. It can be
-   * missing from the index, because an uninstall removes the index but keeps the trash directories.
+   * Looks for an existing trash directory near the volume's data, and adds it to the index. This is needed after a
+   * reinstall, because an uninstall removes the index but keeps the trash directories.
    */
   async indexTrashOf(volume: TrashEntry["volume"]): Promise<void> {
     for (const base of await this.#baseDirectoriesFor(volume))
@@ -317,7 +322,10 @@ export class NodeTrash implements Trash {
     return (await Promise.all(ranked)).flat().sort((a, b) => a.rank - b.rank);
   }
 
-  /** Purges expired entries, and purges early if a disk that the kubelet does not monitor is low on space. */
+  /**
+   * Periodically purges expired entries. It also purges entries early if their disk is low on space, because the
+   * kubelet does not monitor every disk.
+   */
   async run(signal: AbortSignal): Promise<void> {
     const { clock } = this.#options;
     const thresholds = [
@@ -356,13 +364,17 @@ export class NodeTrash implements Trash {
         if (isLowOnSpace && wasLowOnSpace) for (const threshold of thresholds) await this.reclaimDiskSpace(threshold);
         wasLowOnSpace = isLowOnSpace;
       });
-      // Poll an empty trash rarely, but do poll, so that a trash on a disk that was mounted late is found.
+      // Check less often while the trash is empty. Do not stop checking, because a disk with trash entries may be
+      // mounted later.
       if (isEmpty) await sleep(clock, 60 * checkEveryMs, this.#wakeUp.signal);
       await sleep(clock, checkEveryMs, signal);
     }
   }
 
-  /** Purges an entry, and returns whether it had data. With "leftover", only cleans up after an interrupted purge. */
+  /**
+   * Purges an entry, and returns whether it had data. If `cause` is "leftover", this only removes the remains of an
+   * interrupted purge, and leaves intact data alone.
+   */
   #purge(entry: TrashEntry, cause: "requested" | "disk pressure" | "expired" | "leftover"): Promise<boolean> {
     const { directories, disk, log } = this.#options;
     return this.#mutex.run(entry.id, async () => {
@@ -391,6 +403,7 @@ export class NodeTrash implements Trash {
     if (stats === undefined) return false;
     const bytes = { available: stats.availableBytes, capacity: stats.sizeBytes };
     const inodes = { available: stats.freeInodes, capacity: stats.inodes };
+    // Passing `true` adds the threshold's minimum reclaim to the free space that is required.
     return thresholds.some((threshold) =>
       threshold.signal.endsWith(".inodesFree")
         ? stats.inodes > 0 && isMet(threshold, inodes, true)

@@ -16,8 +16,8 @@ import { Replacement, TrashEntry } from "./trash.ts";
 const TrashListing = z.object({
   retentionMs: z.number(),
   /**
-   * True if the node keeps replaced data in its trash without expiry. Absent on an older Wherry release, which also
-   * lacks `swapWithTrash`.
+   * True if data that a restore or an undelete replaced never expires from this node's trash. Nodes on older Wherry
+   * releases omit this field, and do not support `swapWithTrash` either.
    */
   keepsData: z.boolean().optional(),
   entries: z.array(
@@ -62,7 +62,7 @@ export const locateTrash: Operation<Pick<TrashEntry, "volume">, object> = {
   result: z.object({}),
 };
 
-/** Marks the claim's deleted data as replaced by a restore, so that it no longer expires. */
+/** Marks a deleted claim's trash entries as superseded by a restore. Such entries do not expire. */
 export const markRestoredInTrash: Operation<{ readonly claimUid: string }, object> = {
   name: "trash-mark-restored",
   allowed: "admins",
@@ -73,8 +73,8 @@ export const markRestoredInTrash: Operation<{ readonly claimUid: string }, objec
 const SwapRequest = z.object({ id: z.string(), volumeName: z.string(), group: z.string(), replacement: Replacement });
 
 /**
- * Exchanges a trash entry with a volume's directory. The undelete must first put a hold on the volume, which keeps pods
- * from using it.
+ * Exchanges a trash entry with a volume's directory. The volume must already have a "hold" from `wherry undelete`: an
+ * annotation that keeps pods from using it.
  */
 export const swapWithTrash: Operation<z.infer<typeof SwapRequest>, object> = {
   name: "trash-swap",

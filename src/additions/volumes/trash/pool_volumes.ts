@@ -12,9 +12,10 @@ export async function trashPoolVolume(
   volume: Observed<PersistentVolume>,
 ): Promise<void> {
   const { name } = volume.metadata;
+  // The name prefixes of snapshots that a user took, and of snapshots that preserve replaced data.
   const { user, kept } = snapshotPrefixes;
-  // This check comes first because `pool.volumes` throws if the pool is missing. `trash.put` would mistake a missing
-  // pool for a volume that is already gone.
+  // Check the pool before calling `trash.put`. If the pool itself is missing, `pool.volumes` throws, whereas
+  // `trash.put` would wrongly conclude that the volume is already gone.
   if (!(await pool.volumes()).includes(name)) return;
   const servesVolume = replicaRecordOf(volume)?.holder === nodeName;
   const snapshots = await pool.snapshots(name);
@@ -29,8 +30,8 @@ export async function trashPoolVolume(
     pool: {
       copies: (await copiesOf(pool, name)).filter(({ isDamaged }) => !isDamaged).map((copy) => copy.name),
       snapshot: newest && { name: newest.name, createdAtMs: newest.createdAtMs },
-      // A node that used to serve the volume may still have its old data, which has not been turned into a "kept-"
-      // snapshot yet. Both may have writes that no other node has, so `hasKeptData` stops the entry from expiring.
+      // `hasKeptData` stops the entry from expiring. Set it if this node may have writes that no other node has. Such
+      // writes are either in a "kept-" snapshot, or in the data left over from when this node was the primary.
       hasKeptData:
         snapshots.some((each) => each.name.startsWith(kept)) || (!servesVolume && (await pool.hasData(name))),
     },

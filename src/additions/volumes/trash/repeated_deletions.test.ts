@@ -27,6 +27,8 @@ const deletionSummary = (deletedMinute: number): KeptSummary => ({
   claims: [{ name: "data", uid: "uid", volumeName: "v" }],
 });
 
+// The last column has each entry's expected key. The latest deletion is keyed by the claim's UID, and an earlier
+// deletion by the ID of one of its entries.
 test.each([
   [
     "one deletion, with wrong node clocks",
@@ -48,6 +50,7 @@ test.each([
 });
 
 test("a standby's copy is redundant only if the holder's entry is from the same deletion", () => {
+  // "responds" means that the holder is reachable, but does not have the data.
   expect(holderStateOf(entry("b1", 10), [entry("a2", 50)])).toBe("responds");
   expect(holderStateOf(entry("b1", 10), [entry("a1", 10)])).toBe("has the data");
 });

@@ -12,8 +12,8 @@ import type { TrashEntry } from "./trash.ts";
 const timeOf = (entry: TrashEntry) => releasedAtMsOf(entry) ?? entry.trashedAtMs;
 
 /**
- * Gives each deletion of a claim a separate key. The latest deletion keeps the claim's UID as its key. The entries of
- * each earlier deletion get the ID of one of those entries as their `ownKey`.
+ * Gives each deletion of a claim a separate key. The latest deletion keeps the claim's UID as its key. An earlier
+ * deletion is keyed by an entry ID, normally that of its primary copy. That key is set as `ownKey` on its entries.
  */
 export function separateDeletions<Entry extends TrashEntry>(
   entries: readonly Entry[],

@@ -1,12 +1,15 @@
-/** Lets a node that missed a cluster restore find the deleted claims that the restore brought back. */
+/**
+ * Detects whether a cluster restore has brought back a deleted PVC. A node needs this if it missed the restore and
+ * still has the PVC's volume in its trash.
+ */
 import type { Client } from "../../../client/client.ts";
 import { persistentVolumeClaimKind } from "../../../kinds/core/persistent_volume_claim.ts";
 import { isNotFound } from "../../../kinds/meta/status_error.ts";
 import type { TrashEntry } from "./trash.ts";
 
 /**
- * Whether the entry's deleted claim, or an earlier claim of the same name, exists again. Only a cluster restore can
- * cause that, because a claim that is created in any other way has a new UID and creation time.
+ * Whether the trashed volume's PVC exists again, either with the same UID or as an older PVC of the same name. Both
+ * cases imply a cluster restore, because a PVC that is re-created normally has a new UID and a later creation time.
  */
 export async function isClaimRestored(client: Client, { volume }: TrashEntry): Promise<boolean> {
   const { namespace, name, uid } = volume.spec.claimRef ?? {};

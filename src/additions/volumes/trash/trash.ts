@@ -22,14 +22,17 @@ export const dockerStorage = "docker-volume";
 
 /** Describes the data that replaced a trash entry's data. */
 export const Replacement = z.object({
-  /** The time of the new data, such as the time of its backup. */
+  /** The point in time that the new data is from, such as when its backup was taken. */
   timeMs: z.number(),
-  /** If an undelete of several PVCs replaced the data, the name of the PVC that the user requested. */
+  /** The name of the PVC that the user asked to undelete. Set only if other PVCs were undeleted along with it. */
   along: z.string().optional(),
 });
 export type Replacement = z.infer<typeof Replacement>;
 
-/** A bind mount or a host path: its ID in the inventory, and the path that pods mount (default: `originalPath`). */
+/**
+ * Describes a bind mount or host path whose data a restore replaced. `id` is its ID in the storage inventory. `path` is
+ * the path that pods mount (default: the entry's `originalPath`).
+ */
 const HostPath = z.object({
   id: z.string(),
   namespace: z.string(),
@@ -44,12 +47,13 @@ const HostPath = z.object({
 const PoolContents = z.object({
   /** The names of the intact standby copies, oldest first. */
   copies: z.array(z.string()),
-  /** The newest snapshot that a user took, or that preserves replaced data. */
+  /** The newest snapshot. Only users' snapshots and snapshots of replaced data count. */
   snapshot: z.object({ name: z.string(), createdAtMs: z.number() }).optional(),
   /** Whether the directory has data that a failover, a rollback or a restore replaced. */
   hasKeptData: z.boolean(),
 });
 
+/** The data to move to the trash: the argument of `Trash.put`. */
 export interface TrashItem {
   /** The directory, file or subvolume. No pod may be using it. */
   readonly path: string;
@@ -59,12 +63,15 @@ export interface TrashItem {
   /** Set instead of `volume` for a host path. `wherry undelete` swaps the data back to `path`. */
   readonly hostPath?: z.infer<typeof HostPath> | undefined;
   readonly replacement?: Replacement | undefined;
-  /** An ID shared by all data that one operation replaced together. An undelete restores all of it. */
+  /** An ID that links the items replaced by one operation. An undelete restores these items together. */
   readonly group?: string | undefined;
   readonly pool?: z.infer<typeof PoolContents> | undefined;
   /** The name of a TrashStorage (default: a plain directory). */
   readonly storage?: string | undefined;
-  /** The data goes to `.trash` in this directory, which must be on its file system (default: the parent of `path`). */
+  /**
+   * The directory whose `.trash` receives the data (default: the parent of `path`). It must be on the same file system
+   * as `path`.
+   */
   readonly baseDirectory?: string;
 }
 
@@ -83,7 +90,10 @@ export const TrashEntry = z.object({
   /** Where the data is. */
   path: z.string(),
   trashedAtMs: z.number(),
-  /** For a host path this is a placeholder without a claim, because older Wherry releases require the field. */
+  /**
+   * The volume that the data belonged to. A host path gets a placeholder, because older Wherry releases require the
+   * field.
+   */
   volume: z.custom<Observed<PersistentVolume>>(isVolume),
   hostPath: HostPath.optional(),
   replacement: Replacement.optional(),
@@ -108,9 +118,12 @@ export interface TrashStorage {
 
 export interface Trash {
   /**
-   * Durably renames the data into the trash, and returns its entry. Returns undefined if `path` does not exist, so an
-   * interrupted call can be repeated. If the trash is turned off, data that need not be kept is deleted, and the result
-   * is also undefined. Throws without moving the data if something is mounted at or below `path`.
+   * Durably renames the data into the trash, and returns its entry. Returns undefined in two cases:
+   * - `path` does not exist. This makes it safe to repeat an interrupted call.
+   * - The data was deleted instead, because the trash is turned off or the disk is full. Data that is exempt from
+   *   expiry is never deleted this way.
+   *
+   * Throws without moving the data if something is mounted at or below `path`.
    */
   put(item: TrashItem): Promise<TrashEntry | undefined>;
   /** Lists the entries, oldest first. */
@@ -118,8 +131,8 @@ export interface Trash {
   /** Moves an entry's data to `path`, which must be in its original parent directory. It is safe to repeat. */
   recover(id: string, path: string): Promise<void>;
   /**
-   * Marks the deleted data of the claim with this UID as replaced by a restore. Call this before a restore gives that
-   * claim other data, because the UID then no longer identifies the deleted data.
+   * Changes the reason of a claim's entries from "deleted" to "restored". Call this before a restore re-creates the
+   * claim with the same UID, because that UID will then refer to different data.
    */
   markRestored(claimUid: string): Promise<void>;
   /** Permanently deletes the least valuable entry below `directory`. Returns false if all entries must be kept. */

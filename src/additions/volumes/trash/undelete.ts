@@ -69,9 +69,11 @@ export async function undelete(context: UndeleteContext, request: UndeleteReques
   }
   for (const warning of warnings) await context.warn(`warning: ${warning}`);
 
+  // A deletion without `kept` has only data in the trash, and no record of its API objects yet.
   for (const source of sources) if (source.deletion.kept === undefined) await saveResumeRecord(context, source);
   const areObjectsCreated = await executePlan(context, plan, request);
   for (const each of claimsWithData) await awaitHolder(context, each, plan.trash.retentionMsByNode);
+  // Wait until the new data of each replicated volume has been copied from its primary node (`holder`) to its standby.
   const swappedVolumes = claimsWithData.flatMap(({ plan }) =>
     plan.action === "swap" ? { volumeName: plan.volume.metadata.name, holder: nodeOfVolume(plan.volume) } : [],
   );
@@ -94,7 +96,10 @@ export async function undelete(context: UndeleteContext, request: UndeleteReques
   return true;
 }
 
-/** Whether a claim whose data did not come back is Pending. It may instead be bound to other data, or not exist. */
+/**
+ * Whether any claim is Pending because its data was not recovered. Not every such claim is Pending: it may be bound to
+ * other data, or may not exist.
+ */
 async function hasPendingClaim({ client }: UndeleteContext, claims: readonly PlannedClaim[]): Promise<boolean> {
   for (const { claim, plan } of claims) {
     if ("volume" in plan) continue;
@@ -105,12 +110,13 @@ async function hasPendingClaim({ client }: UndeleteContext, claims: readonly Pla
   return false;
 }
 
+/** Throws if a re-created workload would write to data that another workload now uses. */
 async function checkOnlyWriter({ client }: UndeleteContext, { deletion, objects }: Source): Promise<void> {
   const problem = await secondWriterProblem(client, {
     namespace: deletion.namespace,
     savedObjects: inventoryInputOf(objects),
-    // The trash does not have the objects of other namespaces, so assume that the data was already shared if the other
-    // workload predates the deletion.
+    // Whether the other workload already shared the data before the deletion. The trash has no record of other
+    // namespaces, so assume that it did if it was created before the deletion.
     wasSharing({ workload: { namespace, name, pod } }, live) {
       const { deployments = [], statefulSets = [], daemonSets = [], cronJobs = [] } = live;
       const owners = [...deployments, ...statefulSets, ...daemonSets, ...cronJobs].filter(
@@ -160,7 +166,7 @@ async function executePlan(context: UndeleteContext, plan: UndeletePlan, request
     group,
     replacement: {
       timeMs: source.deletion.deletedAtMs,
-      // The name that the user requested, if other claims are undeleted along with it.
+      // The name that the user requested. Set only if other claims are undeleted along with it.
       along: request.kind === "namespace" ? undefined : requestedName,
     },
   });
@@ -168,6 +174,7 @@ async function executePlan(context: UndeleteContext, plan: UndeletePlan, request
   const paths = await stagePaths(context, sources, finishCommand, replacedAnnotationFor);
   // If existing data is replaced, hold all volumes, so that no pod starts on a mix of replaced and unreplaced data.
   const mustHold = claimsWithData.length + paths.length > 1 && swaps.length + conflicts.length + paths.length > 0;
+  // `useFormat` records that the cluster uses holds, and throws if a node is too old to support them.
   if (mustHold) await useFormat(context.client, "volume-holds");
 
   const swapHolds = swaps.map((each) => ({
@@ -253,7 +260,8 @@ async function waitForPendingDeletion(
       );
     const claim = await undefinedIfNotFound(client.get(persistentVolumeClaimKind, { namespace, name }));
     if (claim?.metadata.deletionTimestamp === undefined) return undefined;
-    // Do not wait if an interrupted undelete deleted this claim, because this undelete must stop the claim's pods.
+    // An interrupted undelete may have deleted this claim. In that case, do not wait: the deletion cannot finish until
+    // this undelete stops the claim's pods.
     const { volumeName } = claim.spec;
     const volume = volumeName
       ? await undefinedIfNotFound(client.get(persistentVolumeKind, { name: volumeName }))
@@ -293,7 +301,10 @@ function objectsFor(objects: readonly KeptObject[], claims: readonly PlannedClai
   });
 }
 
-/** Sets the claim's volumeName, so that it stays Pending instead of being provisioned if the volume is missing. */
+/**
+ * Sets the claim's volumeName. If that volume is missing, the claim then stays Pending instead of getting a new, empty
+ * volume.
+ */
 function withVolume({ plural, object }: KeptObject, plannedClaim: PlannedClaim): KeptObject {
   const { boundByController } = volumeAnnotations;
   const metadata = metadataOf(object);

@@ -23,7 +23,10 @@ export function problemsOf({ claims, sources: [{ deletion, isEntireDeletion }] }
   ];
 }
 
-/** Throws if the plan needs an option that the request does not set. Otherwise, returns the warnings to show. */
+/**
+ * Throws if the undelete needs a flag that the user did not pass, such as --replace. Otherwise, returns the warnings to
+ * show.
+ */
 export function checkPlan(plan: UndeletePlan, request: UndeleteRequest): string[] {
   const problems = problemsOf(plan);
   if (problems.length > 0 && !request.partial) {
@@ -37,10 +40,10 @@ export function checkPlan(plan: UndeletePlan, request: UndeleteRequest): string[
         `nothing was undeleted: ${deletion.name} has other data now. To restart its pods on the old data and move its data to the trash, add --replace`,
       );
 
-  // `plan.mismatchedItems` lists data that the same pods use, but that is from another point in time. It blocks the
-  // undelete, except in two cases that only cause a warning:
-  // - A host path that backups exclude, such as a media library. It can never be restored with the other data.
-  // - A claim that backups exclude, when undoing a restore. That restore did not change the claim.
+  // `plan.mismatchedItems` lists the pods' other volumes and paths whose data is from a different point in time. Such
+  // an item blocks the undelete. An item that is excluded from backups causes only a warning in two cases:
+  // - It is a host path, such as a media library. It could never be restored with the other data.
+  // - It is a claim, and this undelete undoes a restore. That restore did not change the claim.
   const isUndoingRestore = plan.sources[0].deletion.reason === "restored";
   const warningOnlyItems = plan.mismatchedItems.filter(
     ({ volume, coverage }) => (!volume || isUndoingRestore) && coverage.action === "excluded",
@@ -85,8 +88,8 @@ function describePossiblyRelated(names: readonly string[]): string[] {
 }
 
 /**
- * If a claim is restored from an older replica, returns the claims of the same workload whose data is from a different
- * time.
+ * A claim whose latest data is lost is restored from a fallback copy (an older replica). This returns the display names
+ * of the workload's other volumes whose data is from a different time than that copy.
  */
 function mixedWithFallbackCopies({ claims, namespaceState, sources }: UndeletePlan): string[] {
   const objects = sources.flatMap((source) => source.objects);
@@ -120,8 +123,8 @@ function mixedWithFallbackCopies({ claims, namespaceState, sources }: UndeletePl
 }
 
 /**
- * Throws unless the claim that has taken the deleted claim's place can be replaced without losing data. Returns
- * warnings.
+ * Checks that the current claim, which took the deleted one's place, can be replaced without losing data. Throws if it
+ * cannot. Otherwise, returns the warnings to show.
  */
 function checkReplaceable(
   planned: PlannedClaim,
@@ -129,6 +132,7 @@ function checkReplaceable(
   { trash, namespaceState }: UndeletePlan,
 ): string[] {
   const { claim, currentClaim, currentVolume, plan } = planned;
+  // A swap keeps the current claim and volume, and exchanges only their data with the trash entry.
   const isSwap = plan.action === "swap" && plan.entry !== undefined;
   if (currentClaim === undefined || !("volume" in plan) || !(isSwap || isConflict(planned))) return [];
   const { name } = currentClaim.metadata;
@@ -141,6 +145,7 @@ function checkReplaceable(
     throw undeleteError(
       "with another volume. To restart its pods on the old data and move its data to the trash, add --replace",
     );
+  // A hold is an annotation that reserves the volume for an operation, such as a restore.
   const hold = currentVolume && holdOf(currentVolume);
   if (hold !== undefined && hold.operation !== undeleteOperation)
     throw heldError(currentVolume?.metadata.name ?? "", hold);

@@ -5,7 +5,7 @@ import type { VolumeCluster } from "../cluster.ts";
 import type { Deletion } from "./deletions.ts";
 
 export interface UndeleteRequest extends Pick<Deletion, "kind" | "namespace" | "name"> {
-  /** Required if the name was deleted more than once. */
+  /** The ID of the deletion to undo. Required if the trash has several deletions with this name. */
   readonly id?: string | undefined;
   /**
    * Replace the data of an existing claim or path with the same name, and restart its pods. The replaced data is kept
@@ -16,7 +16,7 @@ export interface UndeleteRequest extends Pick<Deletion, "kind" | "namespace" | "
   readonly partial?: boolean | undefined;
   /** Continue even if a workload's volumes would be from different points in time. */
   readonly allowMixed?: boolean | undefined;
-  /** Re-create a workload even if another workload now writes to its data. */
+  /** Re-create a deleted workload even if another workload now writes to the same storage. */
   readonly allowSecondWriter?: boolean | undefined;
   /** Undelete into a namespace even if it was re-created for different users. */
   readonly allowNewUsers?: boolean | undefined;

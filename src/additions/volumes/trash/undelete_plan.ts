@@ -66,8 +66,8 @@ export async function planUndelete(context: UndeleteContext, request: UndeleteRe
   ];
   for (const other of replacedTogetherWith(deletion, deletions))
     sources.push(await readSource(context, other, undefined));
-  // An interrupted undelete has already moved some data out of the trash. Find those claims through their volumes'
-  // holds.
+  // An interrupted undelete may already have moved some claims' data out of the trash. Find those claims through the
+  // holds that it left. A hold is an annotation that keeps pods off a volume.
   for (const { deletion: id, claim } of undeleteHoldsOf(deletion, initialState.volumes)) {
     const other = deletions.find((each) => each.id === id);
     const isKnown = sources.some(({ deletedClaims }) =>
@@ -125,14 +125,13 @@ export async function planUndelete(context: UndeleteContext, request: UndeleteRe
 
 async function readState(context: UndeleteContext, namespace: string) {
   const namespaceState = namespaceStateOf(await readInventoryInput(context.client, namespace));
-  // Read the volumes before the trash, so that the data of a volume that is already gone is listed in the trash.
+  // Read the volumes before the trash. In the opposite order, a volume deleted between the two reads would be in
+  // neither list.
   const { items: volumes } = await context.client.listAll(persistentVolumeKind);
   return { namespaceState, volumes, trash: await listDeletions(context) };
 }
 
-/**
- * Returns the `data` of the holds (annotations that block a volume) left by an interrupted undelete of this deletion.
- */
+/** Finds the holds left by an interrupted undelete of this deletion, and returns each hold's `data` field. */
 const undeleteHoldsOf = ({ id }: Deletion, volumes: readonly Volume[]) =>
   volumes
     .map(holdOf)
@@ -173,8 +172,8 @@ function chooseDeletion(
     );
     throw new Error(`${subject} is in the trash ${matches.length} times. Choose one:\n  ${lines.join("\n  ")}`);
   }
-  // Reject a claim that was already undeleted together with another claim, because a second undelete would undo the
-  // first. `along` names that other claim.
+  // Reject the request if this claim was already undeleted along with another one, which `along` names. The trash now
+  // has only the data that was replaced then, so a second undelete would undo the first.
   const undeletedWith = first.entries.map((entry) => replacementInfoOf(entry).replacement?.along).find(Boolean);
   if (id === undefined && undeletedWith !== undefined && undeletedWith !== name && first.kind === kind)
     throw new NotInTrashError(
@@ -192,7 +191,10 @@ function replacedTogetherWith(deletion: Deletion, deletions: readonly Deletion[]
 
 const hasClaim = ({ volume }: { readonly volume: Volume }) => Boolean(volume.spec.claimRef?.name);
 
-/** Reads a deletion. With `claimName`, it reads only that claim of a deleted namespace. */
+/**
+ * Reads a deletion's API objects and claims. If the deletion is a namespace and `claimName` is set, reads only that
+ * claim.
+ */
 async function readSource(
   { client }: UndeleteContext,
   deletion: Deletion,
@@ -201,6 +203,7 @@ async function readSource(
   const { kept, kind } = deletion;
   const isEntireDeletion = kind !== "namespace" || claimName === undefined;
   if (kind === "path") return { deletion, isEntireDeletion, objects: [], deletedClaims: [] };
+  // `kept` summarizes the saved API objects. If none were saved, reconstruct the claims from their volumes.
   if (kept === undefined) {
     const deletedClaims = volumesIn(deletion).map((entry) => {
       if (!hasClaim(entry))
@@ -231,7 +234,9 @@ async function readSource(
   return { deletion, isEntireDeletion, objects, deletedClaims };
 }
 
-/** Finds the replicas on standby nodes that were down during the deletion, and have not moved them to the trash yet. */
+/**
+ * Finds copies of a replicated volume that are not in the trash yet, because their node was down during the deletion.
+ */
 async function findPoolCopies(
   context: UndeleteContext,
   { oldVolume, key }: DeletedClaim,

@@ -48,8 +48,8 @@ export async function restoreVolume(context: UndeleteContext, planned: PlannedCl
     // can start while the directory is missing.
     const volume = { ...plan.volume, metadata: { ...plan.volume.metadata, annotations } };
     await client.create(persistentVolumeKind, volume).catch(async (error: unknown) => {
-      // The volume may already exist: an earlier undelete was killed, and its create request was committed after this
-      // undelete listed the volumes.
+      // Accept an existing volume that has the same data. An earlier undelete may have been killed with its create
+      // request in flight, and that request may have completed after this undelete listed the volumes.
       const existingVolume = isAlreadyExists(error) ? await client.get(persistentVolumeKind, { name }) : undefined;
       if (existingVolume === undefined || originOf(existingVolume)?.keys[0] !== planned.key) throw error;
     });
@@ -77,8 +77,8 @@ export async function restoreVolume(context: UndeleteContext, planned: PlannedCl
 }
 
 /**
- * Replaces an existing volume's data with the data from the trash. The volume must have a hold, and its pods must be
- * stopped.
+ * Replaces an existing volume's data with the data from the trash. The volume must have a hold (an annotation that
+ * blocks new pods), and its pods must be stopped.
  */
 export async function swapData(context: UndeleteContext, planned: PlannedClaim, replaced: Replaced): Promise<void> {
   const { plan } = planned;
@@ -90,7 +90,8 @@ export async function swapData(context: UndeleteContext, planned: PlannedClaim, 
 }
 
 /**
- * Deletes the existing claims that have the restored claims' names, and then their pods. Their data goes to the trash.
+ * Deletes the existing claims that have taken the place of the claims being undeleted, and then deletes the pods that
+ * use them. The existing claims' data moves to the trash.
  */
 export async function removeCurrentClaims(
   context: UndeleteContext,
@@ -98,14 +99,14 @@ export async function removeCurrentClaims(
   replacedFor: (conflict: PlannedClaim) => Replaced,
 ): Promise<void> {
   const { client } = context;
-  // Wait until the binder has seen each reserved volume, so that it binds that volume if a StatefulSet re-creates the
-  // claim.
+  // First wait until the PV controller has seen each restored volume. If a StatefulSet then re-creates a claim, the
+  // controller binds the claim to that volume.
   for (const conflict of conflicts)
     await waitOrThrow(context, async () => {
       const { metadata, status } = await client.get(persistentVolumeKind, { name: volumeNameOf(conflict) });
       return status.phase === "Available" || status.phase === "Bound" ? undefined : `${metadata.name} is not available`;
     });
-  // An unbound claim need not be deleted, because it binds to the reserved volume.
+  // An unbound claim need not be deleted, because it binds to the restored volume.
   const boundConflicts = conflicts.flatMap(({ currentClaim, ...conflictFields }) =>
     currentClaim?.spec.volumeName ? [{ ...conflictFields, currentClaim }] : [],
   );

@@ -20,7 +20,7 @@ export async function markUndeletedTogether(
   for (const each of claims.filter(({ claim }) => claim.metadata.name !== name)) {
     const origin = originOf(await context.client.get(persistentVolumeKind, { name: volumeNameOf(each) }));
     if (origin === undefined) continue;
-    // `along` records the PVC that the user requested, and the ID of this volume's deletion.
+    // `along` means "undeleted along with". It has the name of the requested PVC, and the ID of this volume's deletion.
     const markedOrigin = { ...origin, along: { name, id: each.deletion.id } };
     await annotateVolume(context, volumeNameOf(each), { [originAnnotation]: JSON.stringify(markedOrigin) });
   }

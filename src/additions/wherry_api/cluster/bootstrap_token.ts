@@ -10,13 +10,15 @@ import type { DeepReadonly } from "../../../kinds/schema.ts";
 export const bootstrapTokenType = "bootstrap.kubernetes.io/token";
 export const bootstrapTokenNamespace = "kube-system";
 const namePrefix = "bootstrap-token-";
-/** The usage key of a token that lets a node join in any role. */
+/** The Secret data key that lets a token be used to join in any role. */
 const joinUsage = "usage-bootstrap-wherry-join";
+/** A witness only votes in the cluster store's quorum. An agent is a worker node. */
 export const joinRoles = ["server", "witness", "agent"] as const;
 export type JoinRole = (typeof joinRoles)[number];
 /**
- * The usage key for a role. A token for a single role does not have the `joinUsage` key. An older server, which knows
- * no roles, therefore rejects it instead of admitting every role.
+ * Returns the Secret data key that lets a token be used to join in `role`. A token that is limited to one role has this
+ * key instead of `joinUsage`. An older server does not know about roles, so it rejects such a token rather than accept
+ * it for every role.
  */
 const usageOf = (role: JoinRole | undefined) => (role === undefined ? joinUsage : `${joinUsage}-${role}`);
 /** The format is w1.CA_HASH.ID.SECRET. */
@@ -116,7 +118,7 @@ export function joinTokenProblem(
 }
 
 /**
- * The path of a file in the data directory. The file exists if the node ignored `--token` at its last start, and
- * contains the reason.
+ * The file in which a node records why it ignored `--token` at its last start. The file is absent if the node did not
+ * ignore the flag. The path is relative to the data directory.
  */
 export const tokenWarningFile = "pki/token-warning";

@@ -1,9 +1,9 @@
-/** Additional names of the API server's certificate. */
+/** The extra subject alternative names (SANs) of the API server's certificate. */
 
 import { dnsSubdomainProblems } from "../../../kinds/machinery/names.ts";
 import { ipFamily } from "../../../lib/ip.ts";
 
-/** Each value of this ConfigMap is a name that every server adds to its certificate. `wherry connect` writes it. */
+/** The ConfigMap whose values are the SANs that every server adds to its certificate. `wherry connect` writes it. */
 export const tlsSanConfigMap = { namespace: "kube-system", name: "wherry-tls-san" } as const;
 
 /** Whether the text is an IP address, a lower-case DNS name or a wildcard such as *.example.com. */

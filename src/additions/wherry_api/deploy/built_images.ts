@@ -1,6 +1,11 @@
-/** Identifies the images that the cluster has built, and the Compose services that serve requests with them. */
+/**
+ * Recognizes images that the cluster built, and decides whether a Compose service with such an image must keep running.
+ */
 
-/** `.invalid` never resolves (RFC 2606), so no registry can serve other content under such a name. */
+/**
+ * The name prefix of images that the cluster built. `.invalid` never resolves (RFC 2606), so no registry can serve a
+ * different image under the same name.
+ */
 export const builtImagePrefix = "wherry.invalid/";
 
 interface Container {
@@ -11,9 +16,12 @@ interface Container {
 }
 
 /**
- * Whether an exit with 0 is a failure of a Compose service, rather than its completion. It is if the service is built
- * and has a port. A container does not list a port that is only exposed, but such a service has a probe and
- * `minReadySeconds` if it starts its new pod first.
+ * Whether a Compose service is a long-running server, for which even exit code 0 is a failure. A service counts as a
+ * server if the cluster built its image and it has a port.
+ *
+ * A port that is exposed but not published is missing from the container's `ports`. A probe together with
+ * `minReadySeconds` therefore also counts as a port. A service with an exposed port has both if its updates start the
+ * new pod before they stop the old pod.
  */
 export const mustKeepRunning = (minReadySeconds: unknown, containers: readonly Container[]): boolean =>
   containers.some(

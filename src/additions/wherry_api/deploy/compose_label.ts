@@ -1,4 +1,7 @@
-/** The keys that mark the objects of Compose projects. This file imports nothing, so that the console can load it. */
+/**
+ * The label and annotation keys on the objects of Compose projects. This file imports nothing, so that the web console
+ * can load it.
+ */
 
 export const composeProjectLabel = "compose.wherry.io/project";
 /**
@@ -12,8 +15,9 @@ export const imageVolumeKey = "compose.wherry.io/image-volume";
  */
 export const environmentLabel = "compose.wherry.io/environment";
 /**
- * The annotation on a stopped Deployment that records its previous replica count. A DaemonSet is stopped by adding this
- * key to its node selector, because no node has such a label.
+ * The key that marks a stopped workload.
+ * - On a Deployment, it is an annotation that records the previous replica count.
+ * - On a DaemonSet, it is added to the node selector. No node has this label, so all pods stop.
  */
 export const stoppedKey = "compose.wherry.io/stopped";
 /**
@@ -23,8 +27,8 @@ export const imagePullLabel = "wherry.io/image-pull";
 /** The waiting reason of an image-pull pod's container after its node has pulled the image. */
 export const imagePulledReason = "ImagePulled";
 /**
- * The label that names a `compose run` pod's service. The pod lacks the service's usual label, so that it gets no
- * traffic.
+ * Labels a `compose run` pod with the name of its Compose service. The pod lacks the service's usual label, so that it
+ * gets no traffic.
  */
 export const oneOffLabel = "compose.wherry.io/one-off";
 /** Labels a `compose run` pod with its own name, so that its NetworkPolicy can select it. */
@@ -45,5 +49,5 @@ export function isImageVolumeOf(claim: Labelled, { name, labels }: Labelled): bo
   const isOfProject = claim.labels?.[composeProjectLabel] === labels?.[composeProjectLabel];
   return claim.labels?.[imageVolumeKey] !== undefined && isOfProject && claim.name?.startsWith(`${name}.`) === true;
 }
-/** Labels a `compose run` pod that was started with its service's own command. */
+/** Labels a `compose run` pod that does not override the command, and so runs as a copy of its service. */
 export const oneOffCopyLabel = "compose.wherry.io/copy";

@@ -1,7 +1,7 @@
 /**
  * The settings of a Compose service that a pod spec cannot express, or that depend on the image. They are stored in a
- * pod annotation. No setting may grant more privileges than a pod spec or an image could: see "Compose settings" in
- * node/DESIGN.md.
+ * pod annotation. A setting must never grant a privilege that the user could not already get through a pod spec or an
+ * image. See "Compose settings" in node/DESIGN.md.
  */
 import { z } from "zod";
 
@@ -44,9 +44,11 @@ const ContainerSettings = z.object({
   groups: z.array(z.string()).optional(),
   /** If set, the image's HEALTHCHECK is used, with these overrides. */
   imageHealthCheck: HealthTiming.optional(),
-  /** Which exits are final, so that the container is not restarted: exit code 0 ("on-success"), or any ("always"). */
+  /** When an exited container is not restarted: after exit code 0 ("on-success"), or after any exit ("always"). */
   staysExited: z.enum(["on-success", "always"]).optional(),
-  /** The mount paths of volumes that are populated with the image's files if they are empty. */
+  /**
+   * The mount paths of the volumes to pre-populate. If such a volume is empty, the image's files are copied into it.
+   */
   fill: z.array(z.string()).optional(),
   /** Mount paths of hostPath volumes that are passed as devices, with their cgroup permissions. */
   devices: z.record(z.string(), z.string().regex(/^[rwm]{1,3}$/)).optional(),
@@ -70,7 +72,7 @@ const ContainerSettings = z.object({
 export type ContainerSettings = z.infer<typeof ContainerSettings>;
 
 /**
- * The hard limits that containers have by default on every supported host. Limits that are not listed are unlimited.
+ * The default hard ulimits that containers have on every supported host. Resources that are not listed are unlimited.
  */
 const defaultUlimits: Readonly<Record<string, number>> = {
   memlock: 65_536,
@@ -129,7 +131,8 @@ export function composeSettingsOf(pod: Annotated): ComposeSettings | undefined {
 export function healthProbes(command: readonly string[], timing: HealthTiming, mustGateStart = false) {
   const { periodSeconds = 30, startIntervalSeconds = 5, timeoutSeconds = 30, retries = 3 } = timing;
   const check = { exec: { command: [...command] }, timeoutSeconds };
-  // The startup probe runs more often. Without it, "interval: 5m" would delay dependent services by five minutes.
+  // The startup probe runs more often than the readiness probe, so that the pod becomes ready sooner. Without it,
+  // "interval: 5m" would delay dependent services by five minutes.
   const startupProbe = {
     ...check,
     periodSeconds: Math.min(startIntervalSeconds, periodSeconds),

@@ -5,7 +5,7 @@
 
 /** A pod condition whose message lists the TCP ports in ascending order: "80,443". */
 export const imagePortsCondition = "compose.wherry.io/ImagePorts";
-/** A `targetPort` name for the lowest TCP port that the image exposes, which Traefik would also choose. */
+/** The `targetPort` name that refers to the image's lowest exposed TCP port. Traefik picks the same port by default. */
 export const imagePortName = "image-port";
 
 interface PodView {

@@ -1,4 +1,7 @@
-/** The ConfigMap in which the leader lists the images of recent releases, so that nodes do not garbage-collect them. */
+/**
+ * The ConfigMap that lists the images of recently deployed app versions. The leader writes it, and nodes do not
+ * garbage-collect these images.
+ */
 export const keptImagesConfigMap = { namespace: "kube-system", name: "wherry-kept-images" } as const;
-/** One image ID, digest or name on each line. */
+/** The ConfigMap's data key. Its value has one image ID, digest or name on each line. */
 export const keptImagesKey = "images";

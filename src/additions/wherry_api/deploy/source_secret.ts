@@ -1,4 +1,7 @@
-/** The Secrets that store Git sources. src/additions/deploy also reads them, to find the source that owns an object. */
+/**
+ * Identifies the Secrets that store Git sources (repositories that the cluster deploys from). src/additions/deploy
+ * reads these Secrets to find out which source owns an object.
+ */
 
 export const sourceSecretType = "wherry.io/git-source";
 export const sourceSecrets = { namespace: "kube-system", fieldSelector: `type=${sourceSecretType}` } as const;

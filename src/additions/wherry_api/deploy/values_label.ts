@@ -1,4 +1,7 @@
-/** Labels a Secret or ConfigMap that the console created for an app's variables. The value is the app's name. */
+/**
+ * Labels a Secret or ConfigMap that the web console created for an app's environment variables. The label's value is
+ * the app's name.
+ */
 export const valuesLabel = "wherry.io/environment-of";
 
 /** Shortens a name to a valid label value, which has at most 63 characters and ends with a letter or a digit. */

@@ -1,6 +1,6 @@
 /**
- * The API types for disk usage and certificate expiry forecasts, and for an application's metrics over time. Includes
- * both the per-node reports and the aggregated responses.
+ * The API types for forecasts (of disk usage and certificate expiry) and for time series of an application's metrics.
+ * Includes both the per-node reports and the aggregated responses.
  */
 import type { UsageTimeSeries } from "./usage_report.ts";
 
@@ -9,8 +9,8 @@ export const forecastPath = "/wherry/v1/forecast";
 export const timeSeriesPath = "/wherry/v1/timeseries";
 
 /**
- * The earlier name of `forecastPath`, served by the API and by each kubelet. Servers and the console request this path,
- * because a server on an earlier release serves only this one.
+ * The old URL path for forecasts, served by the API and by each kubelet. Servers and the web console still request it,
+ * because older releases do not serve `forecastPath`.
  */
 export const legacyForecastPath = "/wherry/v1/outlook";
 
@@ -42,7 +42,10 @@ export interface NodeForecast {
 export interface Forecast {
   readonly nodes: readonly (NodeForecast & {
     readonly name: string;
-    /** A lower bound for how far the node's clock is ahead of the responding server's. Negative if it is behind. */
+    /**
+     * The clock skew: the node's clock is at least this far ahead of the API server's clock. Negative if the node's
+     * clock is behind.
+     */
     readonly clockAheadMs: number;
   })[];
   /** The nodes that did not respond. */
@@ -57,8 +60,8 @@ export interface Forecast {
 }
 
 /**
- * The earlier name of `timeSeriesPath`. Like `legacyForecastPath`, it is still requested for compatibility with older
- * servers. It takes the same query parameters as `usageTimeSeriesPath`.
+ * The old URL path for time series. Clients still request it, because older releases do not serve `timeSeriesPath`. Its
+ * query parameters are the fields of `TimeSeriesQuery`.
  */
 export const legacyTimeSeriesPath = "/wherry/v1/course";
 

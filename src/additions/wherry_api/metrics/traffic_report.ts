@@ -26,14 +26,17 @@ export const NodeTraffic = z.object({
 });
 export type NodeTraffic = z.infer<typeof NodeTraffic>;
 
-/** A path of the kubelet's API. */
+/** The path at which a kubelet serves its `NodeTraffic`. */
 export const nodeTrafficPath = "/wherry/v1/traffic";
 
 /** The source or destination of a flow. */
 export type TrafficPeer =
   /** A workload, or a Service that has no pods, such as `kubernetes`. */
   | { readonly kind: string; readonly namespace: string; readonly name: string }
-  /** "hidden" is a peer in a namespace whose pods the user may not see. */
+  /**
+   * "outside" is a peer outside the cluster, and "node" is a host. "hidden" is a peer in a namespace where the user may
+   * not view pods.
+   */
   | { readonly kind: "outside" | "node" | "hidden" };
 
 export interface TrafficFlow {

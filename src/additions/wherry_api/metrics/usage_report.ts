@@ -1,4 +1,6 @@
-/** A node's report of its resource usage, from which any server can serve metrics.k8s.io. */
+/**
+ * The resource usage reports that nodes provide. API servers build their metrics.k8s.io responses from these reports.
+ */
 import { z } from "zod";
 
 const ResourceUsage = z.object({
@@ -27,7 +29,7 @@ export const UsageReport = z.object({
 });
 export type UsageReport = z.infer<typeof UsageReport>;
 
-/** A path of the kubelet's API. */
+/** The path at which a kubelet serves its `UsageReport`. */
 export const usageReportPath = "/wherry/v1/usage";
 
 const AverageAndPeak = z.object({ average: z.number(), highest: z.number() });
@@ -67,7 +69,7 @@ export interface UsageSeries {
 
 /**
  * The path for a `UsageTimeSeries`. Its query parameters are `minutes` (the time range), `steps` (the number of
- * values), and `namespace` (includes the pods of that namespace).
+ * values), and `namespace` (the namespace whose pods to include).
  */
 export const usageTimeSeriesPath = "/wherry/v1/usage-course";
 

@@ -9,7 +9,7 @@ import type { Observed } from "../../../kinds/kind.ts";
 import { ipFamily } from "../../../lib/ip.ts";
 
 export const addressLeaseNamespace = "kube-system";
-/** Marks such a Lease. Its value is the address. */
+/** The label that marks an address Lease. Its value is the IP address. */
 export const addressLabel = "wherry.io/load-balancer-address";
 const standbyAnnotation = "wherry.io/standby";
 

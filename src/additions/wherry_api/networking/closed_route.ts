@@ -1,7 +1,7 @@
 /** GET returns `{ items: ClosedRoute[] }` for all namespaces. */
 export const closedRoutesPath = "/wherry/v1/closed-routes";
 
-/** An Ingress that returns 503 because its access control cannot be enforced. */
+/** An Ingress that fails closed: it returns 503 because Wherry cannot enforce its access control. */
 export interface ClosedRoute {
   /** The namespace and name of the Ingress. */
   readonly namespace: string;

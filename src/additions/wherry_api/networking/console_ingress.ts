@@ -5,19 +5,20 @@ import type { Ingress } from "../../../kinds/networking/ingress.ts";
 export const consoleIngress = { namespace: "kube-system", name: "wherry-console" } as const;
 
 /**
- * The Ingress's backend. It is not a Service, so that a node on an earlier release responds with 503 instead of
- * publishing the whole API.
+ * The Ingress's backend. It is a resource backend, which a node on an older release answers with 503. With a Service
+ * backend, such a node would expose the whole Kubernetes API.
  */
 export const consoleBackend = { apiGroup: "wherry.io", kind: "Console", name: "console" } as const;
 
 /**
- * The proxy sets this header on every request for the console's hostname. The header only restricts what a request may
- * do, so it does not need to be authenticated.
+ * The ingress proxy sets this header on every request for the console's hostname. Forging the header gains nothing,
+ * because it only restricts what a request may do.
  */
 export const consoleHostHeader = "x-wherry-console-host";
 
 /**
- * A query parameter that holds a server's IP address. The ingress proxy forwards the sign-in request to that server.
+ * The query parameter that selects which server handles a sign-in request. Its value is the server's IP address, to
+ * which the ingress proxy forwards the request.
  */
 export const consoleServerParameter = "server";
 

@@ -27,8 +27,8 @@ export function exposedService({ name, labels, selector, ports, targetPort }: Ex
 }
 
 /**
- * Adds a TCP port to a Service's ports. A Compose service is reachable on all ports, but an Ingress can use only a port
- * that its Service lists.
+ * Adds a TCP port to a Service's ports, so that an Ingress can route to it. An Ingress can use only listed ports, even
+ * though the Services of a Docker Compose project accept traffic on every port.
  */
 export const withTcpPort = (existingPorts: readonly NamedPort[], port: number) => [
   ...existingPorts,

@@ -9,7 +9,8 @@ import type { Observed } from "../../../kinds/kind.ts";
 
 export const heldPortsCondition = "PortsHeld";
 /**
- * A condition that is False while the Service requests a node port, or a port on an external IP, that is not available.
+ * The condition that reports port conflicts. It is False while a requested port is unavailable on the nodes or on an
+ * external IP.
  */
 export const portConflictCondition = "PortsAvailable";
 
@@ -62,9 +63,10 @@ export const addressPoolEntry = "address-pool";
 export const formatHeldPorts = (held: Iterable<string>): string => [...held].sort().join(", ");
 
 /**
- * Formats an entry for the `kubernetes` Service's record. Without a namespace, the entry means that Ingresses or
- * Gateways hold the port. With a namespace, it means that this namespace used the port first, as a node port or a host
- * port, and may keep using it.
+ * Formats an entry for the `kubernetes` Service's record:
+ * - "http:80/TCP" means that Ingresses or Gateways hold the port.
+ * - "http:80/TCP@shop" is an exception for the namespace shop. That namespace was already using the port as a node port
+ *   or a host port, and may continue to.
  */
 export const httpPortEntry = (port: string, namespace?: string): string =>
   namespace === undefined ? `http:${port}` : `http:${port}@${namespace}`;

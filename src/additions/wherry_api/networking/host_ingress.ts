@@ -21,7 +21,7 @@ export const serviceBackend = (name: string, number: number): IngressBackend => 
 });
 
 /**
- * Returns why `host` is not a usable hostname, as a phrase to append to the host in a message. Undefined if it is
+ * Returns why `host` is not a usable hostname, such as "is an IP address: ...". Returns undefined if the hostname is
  * valid.
  */
 export function hostnameProblem(host: string): string | undefined {

@@ -8,8 +8,8 @@ import type { Observed } from "../../../kinds/kind.ts";
 
 export const hostRecordAnnotation = "wherry.io/hosts";
 /**
- * The annotation with which the namespace that owns a host shares it. It is set on an Ingress, a Gateway or a route,
- * and lists the other namespaces that may use the host, or "*".
+ * The annotation that lets a host's owner share the host. It is set on an Ingress, a Gateway or a route. Its value
+ * lists the other namespaces that may use the host, or is "*" for all.
  */
 export const shareHostsAnnotation = "wherry.io/share-hosts-with";
 
@@ -23,17 +23,17 @@ export const rejectionEndedReason = "RulesAccepted";
 export const rejectionRepeatMs = 600_000;
 
 /**
- * How long a namespace keeps a host after deleting the last object that uses it, so that the object can be re-created.
+ * How long a host stays reserved for a namespace after the last object with that host is deleted. This leaves time to
+ * re-create the object.
  */
 export const hostReleaseMinutes = 2;
 
 /**
  * The roles that a namespace can have for a host, strongest first:
- * - "owner": it controls the host.
- * - "kept": it already used the host before the owner could give permission. This role lasts until the owner sets
- * `shareHostsAnnotation`.
- * - "guest": it uses the host with the owner's permission.
- * - "fallback": like "kept", but only for its wildcards, its rules without a host and its default backend.
+ * - "owner": the namespace controls the host.
+ * - "kept": the namespace was already using the host, and may continue until the owner sets `shareHostsAnnotation`.
+ * - "guest": the namespace uses the host with the owner's permission.
+ * - "fallback": like "kept", but covers only the namespace's wildcard rules, hostless rules and default backend.
  */
 export const hostRoles = ["owner", "kept", "guest", "fallback"] as const;
 export type HostRole = (typeof hostRoles)[number];

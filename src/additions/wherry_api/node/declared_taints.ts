@@ -30,11 +30,12 @@ export function isSystemTaint(keyOrText: string): boolean {
 }
 
 /**
- * Returns the taints that stay in the declared-taints annotation after a write to the Node. A removed taint is dropped
- * from the annotation. That way, if an administrator adds the same taint later, the node cannot remove it.
+ * Returns the taints that stay in the declared-taints annotation after a write to the Node. A taint that was removed
+ * from the spec is dropped from the annotation too. Otherwise, if an administrator added the same taint later, the node
+ * would be allowed to remove it.
  *
- * Older Wherry releases left stale entries in the annotation. They are dropped by comparing with `before`, the previous
- * Node. If the node itself is the writer, pass undefined for `before`.
+ * Older Wherry releases did not drop such entries, so this also drops entries that had no matching taint in `before`,
+ * the Node before the write. If the node itself is the writer, pass undefined for `before` to skip that step.
  */
 export function remainingDeclarations(updated: DeepReadonly<Node>, before: DeepReadonly<Node> | undefined): string[] {
   const hasTaint = ({ spec }: DeepReadonly<Node>, text: string) =>
@@ -45,8 +46,8 @@ export function remainingDeclarations(updated: DeepReadonly<Node>, before: DeepR
 }
 
 /**
- * Whether an update adds and removes only declared taints. A taint counts as declared only if it was recorded in the
- * update that added it, so a node cannot claim and then remove an administrator's taint.
+ * Whether every taint that an update adds or removes is a declared taint. A taint must be declared in the same update
+ * that adds it. Otherwise, a node could declare an administrator's taint as its own, and then remove it.
  */
 export function changesOnlyDeclaredTaints(updated: DeepReadonly<Node>, before: DeepReadonly<Node>): boolean {
   const [taints, oldTaints] = [updated.spec?.taints ?? [], before.spec?.taints ?? []];

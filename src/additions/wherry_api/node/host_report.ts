@@ -1,6 +1,6 @@
 /**
- * Annotations in which a node describes its host, so that load balancer addresses are assigned to nodes where they are
- * reachable. node/status/host_report.ts writes them.
+ * The Node annotations that describe a host's ports and networks. They are used to assign each load balancer address to
+ * a node on which clients can reach it. node/status/host_report.ts writes them.
  */
 
 import type { Node } from "../../../kinds/core/node.ts";

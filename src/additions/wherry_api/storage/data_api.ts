@@ -16,8 +16,8 @@ export interface DataJob {
   readonly startedAt: string;
   readonly updatedAt: string;
   /**
-   * "incomplete" means that the job finished, but the parts named in its warnings failed. "interrupted" means that its
-   * server stopped.
+   * "incomplete" means that the job finished but partly failed; its warnings have the details. "interrupted" means that
+   * the server stopped while it was running the job.
    */
   readonly state: "running" | "succeeded" | "incomplete" | "failed" | "interrupted";
   readonly progress?: { readonly text: string; readonly fraction?: number | undefined } | undefined;
@@ -42,7 +42,7 @@ export interface VolumeSummary {
         readonly state: string;
         readonly standby?: string | undefined;
         readonly copyAgeSeconds?: number | undefined;
-        /** Why the volume is in this state, or would not fail over. */
+        /** The reason for `state`, or the reason why the volume cannot fail over. */
         readonly reason?: string | undefined;
       }
     | undefined;
@@ -61,6 +61,7 @@ export interface TrashItem {
   readonly expiresAt: string;
   /** Set if the item's data is exempt from expiry. The text completes the sentence "It is kept because ...". */
   readonly keptBecause?: string | undefined;
+  /** The number of saved API objects. */
   readonly objects: number;
   readonly volumes: readonly string[];
   readonly bytes?: number | undefined;
@@ -73,6 +74,7 @@ export interface DataList<Item> {
   readonly isFiltered: boolean;
 }
 
+/** How many backups to keep: the `last` most recent ones, plus this many daily, weekly and monthly ones. */
 export interface Retention {
   readonly last: number;
   readonly daily: number;
@@ -86,6 +88,7 @@ export interface ScheduleSummary {
   /** The backup destination. */
   readonly to: string;
   readonly retention: Retention;
+  /** Whether volume data is backed up. */
   readonly volumes: boolean;
   /** Whether bind mounts are backed up too. Applies only if `volumes` is true. */
   readonly bindMounts?: boolean | undefined;
@@ -106,7 +109,7 @@ export interface BackupsOverview {
   /** The reasons why backups are missing or incomplete. */
   readonly problems: readonly string[];
   readonly warnings: readonly string[];
-  /** True if the last attempt failed because the destination has lost its earlier backups. */
+  /** True if the last backup attempt failed because earlier backups have disappeared from the destination. */
   readonly hasVanished?: boolean | undefined;
   /** Newest first. */
   readonly backups: readonly {
@@ -136,6 +139,7 @@ export interface BackupContentsSummary {
 
 export interface FileListing {
   readonly entries: readonly { readonly path: string; readonly type: string; readonly bytes: number }[];
+  /** The number of entries that were left out because the listing is too long. */
   readonly omitted: number;
 }
 

@@ -1,6 +1,7 @@
 /**
- * The Docker volumes behind an image's VOLUME instructions, for services of Compose projects. Each is recorded as a
- * PersistentVolume with a claim. See node/image_volumes/DESIGN.md.
+ * An "image volume" is the Docker volume behind a VOLUME instruction in a Compose service's image. It is unrelated to
+ * Kubernetes' `image` volume source. Each image volume is recorded as a PersistentVolume with a claim. See
+ * node/image_volumes/DESIGN.md.
  */
 import * as z from "zod/mini";
 import type { PersistentVolume } from "../../../kinds/core/persistent_volume.ts";
@@ -67,8 +68,8 @@ export function isClaimed({ metadata, spec, status }: Observed<PersistentVolume>
 }
 
 /**
- * Whether the volume was created for a deleted namespace of the same name, and was never bound. The new namespace must
- * not get its data. A volume that was bound needs no such check, because it refers to its claim by UID.
+ * Whether a never-bound volume is left over from an earlier namespace with the same name. The current namespace must
+ * not get that volume's data. A volume that was bound needs no such check, because it refers to its claim by UID.
  */
 export function isFromDeletedNamespace(
   { metadata, spec }: Observed<PersistentVolume>,
@@ -79,7 +80,7 @@ export function isFromDeletedNamespace(
   );
 }
 
-/** Returns the replica ID (`slot`) of the volumes that each pod used last, keyed by pod UID. */
+/** Maps a pod's UID to its replica ID (`slot`). A pod is included if it was the last to use one of the volumes. */
 export function slotsByPod(volumes: readonly Observed<PersistentVolume>[]): Map<string, string> {
   return new Map(
     volumes.flatMap((volume) => {

@@ -17,7 +17,9 @@ export const localPathClass: StorageClass = {
   allowVolumeExpansion: true,
 };
 
-/** The finalizer that keeps the PersistentVolume until its directory has been removed or abandoned. */
+/**
+ * The finalizer that keeps the PersistentVolume until Wherry has removed its directory, or has given up on removing it.
+ */
 export const localPathFinalizer = "wherry.io/local-path";
 
 /**
@@ -34,8 +36,8 @@ export function deletableHostPath({ metadata, spec }: Observed<PersistentVolume>
 const hostnameLabel = "kubernetes.io/hostname";
 
 /**
- * Builds the volume for a claim, in a dedicated directory below `baseDirectory`. Its name is derived from the claim's
- * UID, so two nodes cannot both create it.
+ * Builds the volume for a claim, in a dedicated directory below `baseDirectory`. The volume's name is derived from the
+ * claim's UID, so two nodes cannot both create a volume for the same claim.
  */
 export function localPathVolume(
   claim: Observed<PersistentVolumeClaim>,

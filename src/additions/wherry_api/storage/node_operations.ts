@@ -21,8 +21,8 @@ export interface NodeOperationRequest {
 }
 
 /**
- * The header in which a forwarding server passes on the original caller's permission level. It can only lower the
- * level.
+ * The header in which a forwarding server passes on the original caller's permission level. The header can lower a
+ * request's permissions, but never raise them.
  */
 export const forwardedAccessHeader = "wherry-forwarded-access";
 

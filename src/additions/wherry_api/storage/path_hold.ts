@@ -1,8 +1,9 @@
 /**
- * A path hold keeps pods from starting on a bind mount or host path while its data is replaced. A path has no API
- * object to annotate, so the holds of each node are stored in one ConfigMap. Unlike an annotation on the Node, the
- * ConfigMap can exist before the Node does. Other nodes cannot read the ConfigMap. A hold's `finish` and `cancel`
- * fields are the command lines that complete or abort the restore.
+ * A "path hold" is a marker that keeps pods from starting on a bind mount or host path while a restore replaces the
+ * path's data. Its `finish` and `cancel` fields are the command lines that complete or abort the restore.
+ *
+ * Each node's holds are stored in one ConfigMap, which other nodes cannot read. Annotations would not work: a path has
+ * no API object, and a hold may be needed before the Node exists.
  */
 import * as z from "zod/mini";
 import { VolumeHold } from "../../../kinds/storage/volume_hold.ts";
@@ -22,8 +23,9 @@ export function parsePathHolds(data: Readonly<Record<string, string>> | undefine
     try {
       holds.set(key, PathHold.parse(JSON.parse(text)));
     } catch {
-      // Skip the value. Its path is unknown, and holding every path of the node would stop unrelated pods. Skipping is
-      // safe, because a restore replaces the path's data only if it can read its own hold.
+      // Skip a hold that cannot be parsed. Its path is unknown, so the alternative would be to block every path on the
+      // node, which would stop unrelated pods. Skipping is safe, because a restore changes no data unless it can read
+      // its own hold.
     }
   return holds;
 }

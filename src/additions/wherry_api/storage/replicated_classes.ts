@@ -1,4 +1,4 @@
-/** The StorageClasses of replicated volumes that Wherry creates when a claim first names them. */
+/** The built-in StorageClasses for replicated volumes. Wherry creates each class when a PVC first refers to it. */
 import { replicatedDriver } from "../../../kinds/storage/replicated.ts";
 import type { StorageClass } from "../../../kinds/storage/storage_class.ts";
 

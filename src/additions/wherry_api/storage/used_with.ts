@@ -1,5 +1,5 @@
 /**
- * The annotation that records which other volumes a pod mounts together with this volume. Its value is a JSON list of
- * their PVC names. The annotation is preserved when a deleted volume moves to the trash.
+ * A PersistentVolume annotation that lists the other PVCs mounted by the same pod, as a JSON array of names. The
+ * annotation is preserved when the volume is deleted, so that `wherry undelete` can restore those PVCs together.
  */
 export const usedWithAnnotation = "wherry.io/used-with";

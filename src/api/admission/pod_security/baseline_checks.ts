@@ -8,7 +8,7 @@ import {
   unique,
 } from "./checked_pod.ts";
 
-/** The checks of the baseline Pod Security Standard. The `reason` and `detail` texts match Kubernetes'. */
+/** The checks of the baseline Pod Security Standard. The `reason` and `detail` texts are the same as in Kubernetes. */
 
 export const hostNamespaces: Check = ({ spec }) => {
   const enabledFields = (["hostNetwork", "hostPID", "hostIPC"] as const).filter((field) => spec[field]);

@@ -2,7 +2,7 @@ import type { Container, EphemeralContainer } from "../../../kinds/core/pod/cont
 import type { PodSpec } from "../../../kinds/core/pod/spec.ts";
 import type { DeepReadonly } from "../../../kinds/schema.ts";
 
-/** A pod or a workload's pod template. */
+/** The input of a Pod Security check: a pod, or a workload's pod template. */
 export interface CheckedPod {
   readonly annotations: Readonly<Record<string, string>>;
   readonly spec: DeepReadonly<PodSpec>;

@@ -5,6 +5,10 @@ import {
 } from "../../../additions/wherry_api/deploy/compose_settings.ts";
 import { type Level, violationsOf } from "./standards.ts";
 
+/**
+ * Checks a pod that has Docker Compose `settings` in an annotation, and returns the reasons of its Pod Security
+ * violations.
+ */
 function violationReasons(level: Level, settings: ContainerSettings, securityOverrides = {}): string[] {
   const securityContext = { allowPrivilegeEscalation: false, capabilities: { drop: ["ALL"] }, ...securityOverrides };
   const spec = {

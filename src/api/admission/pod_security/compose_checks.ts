@@ -1,6 +1,6 @@
 /**
- * Applies the Pod Security Standards to the annotation that holds Docker Compose settings with no pod spec equivalent
- * (ulimits, devices, user). The node enforces the same rules.
+ * Some Docker Compose settings (ulimits, devices and user) have no equivalent in a pod spec, so Wherry stores them in a
+ * pod annotation. These checks apply the Pod Security Standards to that annotation. The node enforces the same rules.
  */
 import {
   composeSettingsAnnotation,
@@ -11,7 +11,7 @@ import {
 import { type Check, containersOf, describeContainers } from "./checked_pod.ts";
 
 export const hostAccess: Check = ({ annotations, spec }) => {
-  // The hostPath check already rejects this pod.
+  // Skip a pod with a hostPath volume, because the hostPath check already rejects it.
   if (spec.volumes?.some(({ hostPath }) => hostPath !== undefined)) return undefined;
   const settings = composeSettingsOf({ metadata: { annotations } })?.containers ?? {};
   const violators = containersOf(spec).filter(({ name }) => needsHostAccess(settings[name] ?? {}));

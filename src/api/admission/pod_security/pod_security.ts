@@ -32,7 +32,7 @@ const maxCheckedPods = 3000;
 
 /**
  * Pod Security Admission (KEP-2579). A namespace's labels select the Pod Security Standards to enforce, to audit and to
- * warn about. Workloads are never rejected, but get warnings for their pod templates.
+ * warn about. Only pods are rejected. A workload such as a Deployment only gets warnings about its pod template.
  */
 export class PodSecurity implements AdmissionPlugin {
   readonly name = "PodSecurity";

@@ -7,8 +7,8 @@ type Mode = "enforce" | "audit" | "warn";
 /** The Pod Security policy that a namespace's labels define. */
 export interface Policy extends Readonly<Record<Mode, Standard>> {
   /**
-   * Invalid labels. An invalid enforce level is treated as restricted, and an invalid audit or warn level as
-   * privileged.
+   * The errors for invalid labels. An invalid enforce level is treated as restricted, and an invalid audit or warn
+   * level as privileged.
    */
   readonly errors: readonly FieldError[];
 }
@@ -43,7 +43,8 @@ export function policyOf(labels: Labels): Policy {
   };
   const enforce: Standard = { level: levelOf("enforce") ?? "privileged", minor: minorOf("enforce") ?? "latest" };
   const isEnforceInvalid = errors.some(({ field }) => field.includes("enforce]"));
-  // audit and warn default to the enforced level, so that workloads whose pods would be rejected get a warning.
+  // The audit and warn modes default to the enforce level. A workload thus gets a warning if its pods would be
+  // rejected.
   const standardFor = (mode: Mode): Standard => {
     const [level, minor] = [levelOf(mode), minorOf(mode)];
     const inheritsFromEnforce = level === undefined && !isEnforceInvalid;

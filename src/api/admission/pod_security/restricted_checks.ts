@@ -11,7 +11,10 @@ import {
   unique,
 } from "./checked_pod.ts";
 
-/** The additional checks of the restricted Pod Security Standard. The `reason` and `detail` texts match Kubernetes'. */
+/**
+ * The additional checks of the restricted Pod Security Standard. The `reason` and `detail` texts are the same as in
+ * Kubernetes.
+ */
 
 export const allowPrivilegeEscalation: Check = ({ spec }) => {
   const violators = containersOf(spec).filter(

@@ -19,15 +19,19 @@ export function standardText({ level, minor }: Standard): string {
 
 interface VersionedCheck {
   readonly level: Level;
-  /** Since this minor version, the restricted level replaces this check with a stricter one. */
+  /**
+   * From this Kubernetes minor version on, the restricted level skips this baseline check and runs a stricter check
+   * instead.
+   */
   readonly replacedSinceMinor?: number;
   /**
-   * The variants of this check, oldest first. Each variant applies from its Kubernetes minor version until the next
-   * variant's.
+   * The variants of this check, oldest first. Each variant applies from Kubernetes v1.<sinceMinor> until the next
+   * variant replaces it.
    */
   readonly versions: readonly (readonly [sinceMinor: number, check: Check])[];
 }
 
+/** The sysctls that the baseline level allows. "Since27" means since Kubernetes 1.27. */
 const firstSysctls = [
   "kernel.shm_rmid_forced",
   "net.ipv4.ip_local_port_range",

@@ -28,6 +28,7 @@ interface Failure {
   readonly message: string;
   /** The reason of the failed validation. Absent for an evaluation error. */
   readonly reason?: string | undefined;
+  /** The index in spec.validations, or 0 if the failure does not belong to one validation. */
   readonly index: number;
 }
 

@@ -110,7 +110,10 @@ export function admissionEnvironment({
   });
 }
 
-/** A compiled expression, or its compilation error, in which case every evaluation fails. */
+/**
+ * A compiled expression. If compilation failed, `program` is undefined, and every evaluation reports `compileError`.
+ * Otherwise `compileError` is empty.
+ */
 export interface Expression {
   readonly source: string;
   readonly program: Program | undefined;
@@ -139,8 +142,9 @@ export function compileExpression(
 
 /** The values that all expressions share for one request. */
 export class RequestValues {
+  /** Caches the results of `authorizer` checks in expressions. */
   readonly decisions = new AccessDecisionCache();
-  /** The request in the version that the policy or webhook matches. */
+  /** The request, converted to the API version that the policy or webhook matches. */
   readonly request: AdmissionRequest;
   readonly #namespace: StoredObject | undefined;
   readonly #authorizer: CelAuthorizer;

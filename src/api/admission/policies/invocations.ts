@@ -21,7 +21,7 @@ export interface PolicyOptions {
 /** One evaluation of a matching policy, with one binding and one parameter object. */
 export interface Invocation<Policy, Binding> {
   readonly policy: NamedSpec<Policy>;
-  /** The version of the resource that the policy matches. */
+  /** The request's kind, in the API version that the policy matches. */
   readonly matchedKind: AnyKind;
   /** Absent if the policy itself is misconfigured. */
   readonly binding?: NamedSpec<Binding>;
@@ -61,7 +61,10 @@ export function kindText({ apiVersion = "", kind = "" }: ParamKind): string {
   return `${apiVersion.includes("/") ? apiVersion : `/${apiVersion}`}, Kind=${kind}`;
 }
 
-/** Returns the parameter objects, `[undefined]` if the policy takes no parameters, or an error message. */
+/**
+ * Returns the binding's parameter objects, or an error message. If the policy takes no parameters, returns
+ * `[undefined]`, so that the policy is still evaluated once.
+ */
 async function paramsOf(
   kind: AnyKind | undefined,
   ref: ParamRef | undefined,

@@ -32,7 +32,7 @@ export async function allConditionsMatch(
     if ("error" in result) problems.push(result.error);
     else if (result.value !== true) return false;
   }
-  // The format of Kubernetes' aggregate errors.
+  // Join the errors in the same format as Kubernetes' aggregate errors.
   if (problems.length > 0) throw new Error(problems.length === 1 ? problems[0] : `[${problems.join(", ")}]`);
   return true;
 }
@@ -45,8 +45,8 @@ async function namespaceOf(request: AdmissionRequest, storage: ObjectStorage): P
 }
 
 /**
- * Returns the CEL variable values for the request, converted to the API version of `kind`. The previous values are
- * reused if they already have that version.
+ * Returns the CEL variable values for the request, converted to the API version of `kind`. If `previousValues` is
+ * already in that API version, it is returned unchanged.
  */
 export async function valuesFor(
   request: AdmissionRequest,
@@ -63,8 +63,8 @@ export class MatchConditionEvaluator implements MatchConditions {
   readonly #storage: ObjectStorage;
   readonly #authorizer: Authorizer;
   /**
-   * Caches compiled conditions by the conditions array, which stays the same object until the webhook configuration
-   * changes.
+   * Caches the compiled conditions. The key is the webhook's matchConditions array, whose identity changes only when
+   * the webhook configuration changes.
    */
   readonly #compiled = new WeakMap<readonly DeepReadonly<MatchCondition>[], readonly Expression[]>();
 

@@ -56,7 +56,7 @@ export async function mutateObject(
     values = await valuesFor(request, matchedKind, values, options);
     const earlierProblemCount = problems.length;
     const changed = await applyPolicy(invocation, request, values, (text) => problems.push(text));
-    // Discard this policy's errors.
+    // With failurePolicy Ignore, drop the errors that this policy has just added.
     if (policy.spec.failurePolicy === "Ignore") problems.length = earlierProblemCount;
     round.recordCall(invocationKey, changed, policy.spec.reinvocationPolicy);
   }
@@ -127,7 +127,7 @@ function applyPatch({ object, kind }: AdmissionRequest, patchType: string, value
   try {
     return jsonPatch(copyJson(object), plainJson(value));
   } catch (error) {
-    // A failed test operation makes the patch a no-op.
+    // If a JSON Patch "test" operation fails, the whole patch is skipped without an error.
     if (error instanceof PatchError && /^testing value .* failed$/.test(error.message)) return copyJson(object);
     throw new Error(`JSON Patch: ${error instanceof Error ? error.message : String(error)}`, { cause: error });
   }
@@ -140,8 +140,8 @@ function plainJson(value: Value): unknown {
 }
 
 /**
- * Returns the paths of atomic lists and maps in an apply configuration. The caller rejects them, because applying an
- * atomic value would silently drop its existing elements.
+ * Returns the paths of atomic lists and maps in an apply configuration. The caller rejects them, because an atomic
+ * value is replaced as a whole, which would silently drop the existing elements.
  */
 function findAtomicPaths(kind: AnyKind, config: unknown): string[] {
   const atomicPaths: string[] = [];

@@ -3,13 +3,11 @@ import { Library } from "../../../cel/functions.ts";
 import { dyn, objectOf, string, type Type } from "../../../cel/types.ts";
 import { CelError, ListValue, PlainMap, type Value } from "../../../cel/values.ts";
 
-/**
- * The CEL values that the expressions of mutating policies build: `Object{spec: Object.spec{...}}` and `JSONPatch{op:
- * ..., path: ...}`.
- */
+/** A CEL struct value that a mutating policy builds, such as `Object{spec: Object.spec{...}}` or `JSONPatch{...}`. */
 class StructValue extends PlainMap {
   override readonly typeName: string;
   constructor(typeName: string, fields: ReadonlyMap<string, Value>) {
+    // PlainMap expects each key to have a type prefix, which is "s" for a string.
     super(new Map([...fields].map(([name, value]) => [`s${name}`, [name, value]])));
     this.typeName = typeName;
   }
@@ -40,8 +38,9 @@ export function patchStruct(name: string): StructType | undefined {
 }
 
 /**
- * Checks that each type name matches its position: `Object.spec.template` is valid only at spec.template. List items
- * use the list field's name. Returns an error message or undefined.
+ * Checks that each struct's type name matches its field path. For example, the type `Object.spec.template` is valid
+ * only at spec.template. A list item has the path of its list, such as `Object.spec.containers`. Returns an error
+ * message, or undefined if all names match.
  */
 export function checkTypeNames(value: Value, path = "Object"): string | undefined {
   if (value instanceof ListValue) {

@@ -20,13 +20,14 @@ export interface BoundPolicy<Policy, Binding> {
 type KindWith<Spec> = Kind<KubeObject & { spec?: Spec | undefined }>;
 
 /**
- * Watches the admission policies of one kind and their bindings. Policies without a binding and bindings without a
- * policy are ignored.
+ * Watches either the validating or the mutating admission policies, and their bindings. Policies without a binding and
+ * bindings without a policy are ignored.
  */
 export class PolicySource<Policy extends PolicySpec, Binding extends BindingSpec> {
   readonly #policies: SpecCache<Policy>;
   readonly #bindings: SpecCache<Binding>;
   #boundPolicies: readonly BoundPolicy<Policy, Binding>[] = [];
+  /** The change counters of both watches when `#boundPolicies` was built, or "" before it is first built. */
   #cachedVersion = "";
 
   constructor(storage: ObjectStorage, hub: WatchHub, policies: KindWith<Policy>, bindings: KindWith<Binding>) {
@@ -57,7 +58,10 @@ export class PolicySource<Policy extends PolicySpec, Binding extends BindingSpec
   }
 }
 
-/** Parses each revision of an object once, so that its spec can be the cache key for compiled expressions. */
+/**
+ * Parses each revision of an object only once. The same revision thus always yields the same spec object, which callers
+ * use as the cache key for compiled expressions.
+ */
 class SpecCache<Spec extends object> {
   readonly objects: WatchedObjects;
   readonly #kind: KindWith<Spec>;

@@ -36,7 +36,10 @@ export function compileVariables(
 /** The maximum depth of references between variables. */
 const maxDepth = 100;
 
-/** The value of `variables`. Each variable is evaluated on first use, and its cost is charged to the budget. */
+/**
+ * The CEL map named `variables`, which holds a policy's spec.variables. Each entry is evaluated on first use, and its
+ * cost is charged to the budget.
+ */
 export class PolicyVariables extends MapValue {
   readonly #compiled: CompiledVariables;
   readonly #budget: Budget;
@@ -44,10 +47,7 @@ export class PolicyVariables extends MapValue {
   readonly #values = new Map<string, Value>();
   #depth = 0;
 
-  /**
-   * `requestScope` contains the remaining CEL variables (`object`, `request` and so on), which the expressions can also
-   * use.
-   */
+  /** `requestScope` holds the built-in CEL variables, such as `object` and `request`. */
   constructor(compiled: CompiledVariables, requestScope: Variables, budget: Budget) {
     super();
     this.#compiled = compiled;
@@ -64,8 +64,8 @@ export class PolicyVariables extends MapValue {
   }
 
   /**
-   * Returns the variable's value, evaluating it on first use. Throws BudgetExceeded if the budget runs out, or
-   * Suspended if the evaluation must wait for an authorizer check.
+   * Returns the variable's value, evaluating it on first use. Throws `BudgetExceeded` if the budget runs out. Throws
+   * `Suspended` if an authorizer check is still pending, in which case the evaluation is repeated later.
    */
   get(key: Value): Value | undefined {
     const expression = typeof key === "string" ? this.#compiled.expressions.get(key) : undefined;

@@ -21,8 +21,8 @@ import type { Expression } from "./expressions.ts";
 import { kindText } from "./invocations.ts";
 
 /**
- * Reports CEL compilation errors when a policy or webhook configuration is written. Empty expressions are skipped here,
- * because each kind's own validation rejects them.
+ * Reports CEL compilation errors when a policy or webhook configuration is written. Empty expressions are skipped,
+ * because the regular field validation already rejects them.
  */
 
 type ExpressionWithPath = readonly [path: string, expression: Expression | undefined];
@@ -82,8 +82,9 @@ export function mutatingPolicyProblems(spec: DeepReadonly<MutatingAdmissionPolic
 const maxCheckedKinds = 10;
 
 /**
- * Type-checks a policy against the kinds that it matches, which finds errors such as unknown fields. The errors are
- * only warnings in the policy's status. Kinds that are matched by a wildcard are not checked.
+ * Type-checks a policy against the kinds that it matches, to find mistakes such as unknown fields. These mistakes do
+ * not make the policy invalid, and are reported as warnings in its status. Kinds that are matched by a wildcard are not
+ * checked.
  */
 export function typeWarnings(
   spec: DeepReadonly<ValidatingAdmissionPolicySpec>,
@@ -96,7 +97,8 @@ export function typeWarnings(
   for (const matchedKind of matchedKinds(spec.matchConstraints?.resourceRules ?? [], kinds)) {
     const compiled = compileValidatingPolicy(spec, { object: messageType(matchedKind.schema), params });
     for (const [path, expression] of validationsWithPaths(compiled)) {
-      // The result type was already checked, so report only compilation errors.
+      // Report only compiler errors. A wrong result type needs no warning, because `validatingPolicyProblems` rejects
+      // it.
       const errors = /^compilation failed: ([\s\S]*)$/.exec(expression?.compileError ?? "")?.[1];
       if (errors !== undefined)
         warningsByPath.set(path, [...(warningsByPath.get(path) ?? []), `${kindText(matchedKind)}: ${errors}\n`]);

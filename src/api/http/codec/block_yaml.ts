@@ -308,7 +308,8 @@ class BlockReader {
     const joined = raw.includes("\n") ? foldQuotedLines(raw, this.#text[start] === '"') : raw;
     if (this.#text[start] === "'") return joined.replaceAll("''", "'");
     if (!joined.includes("\\")) return joined;
-    // Escapes that JSON lacks are left to the full parser, except for the escaped space that line folding needs.
+    // Decode the escapes with JSON.parse. An escaped space is not valid JSON but is common in folded lines, so convert
+    // it first. Any other YAML-only escape makes JSON.parse throw, which selects the full parser.
     const json = joined.replace(/\\.|\t/gs, (mark) => (mark === "\\ " ? " " : mark === "\t" ? "\\t" : mark));
     try {
       return String(JSON.parse(`"${json}"`));
@@ -331,8 +332,8 @@ class BlockReader {
       const token = this.#skipSpaces(at);
       const column = token - at;
       if (token >= end) {
-        // Leave a blank line with extra spaces to the full parser. Those spaces are content, or an error if they
-        // precede the first text line.
+        // The line is blank. If it has more spaces than the block's indentation, use the full parser. YAML treats the
+        // extra spaces as content, or as an error before the first non-blank line.
         if (column > indent && (indent === 0 ? column > parentColumn + 1 : true)) throw new UnsupportedYaml();
         lines.push("");
       } else {
@@ -452,7 +453,7 @@ function foldBlockLines(lines: readonly string[]): string {
   let text = "";
   let emptyLines = 0;
   for (const line of lines) {
-    // More-indented lines are not folded, which needs the full parser.
+    // Use the full parser for a line with extra indentation, because YAML does not fold such lines.
     if (line.startsWith(" ") || line.startsWith("\t")) throw new UnsupportedYaml();
     if (line === "") emptyLines++;
     else {

@@ -20,7 +20,8 @@ export interface RepeatedKey {
 const maxDepth = 1000;
 const maxDuplicates = 100;
 /**
- * The maximum number of objects and lists in a body. 3 MB of empty objects would grow to gigabytes after defaulting.
+ * The maximum number of objects and lists in a body. Without this limit, a 3 MB body of empty objects could take
+ * gigabytes of memory once their defaults are filled in.
  */
 export const maxJsonObjects = 100_000;
 export const tooManyObjectsMessage = `more than ${maxJsonObjects} objects and lists`;

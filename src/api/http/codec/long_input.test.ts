@@ -20,7 +20,7 @@ import { decodeObject } from "./body.ts";
 import { scanJson } from "./json_scan.ts";
 import { parseYaml } from "./yaml_body.ts";
 
-// The tests measure CPU time, so the timeout allows for a busy host.
+// The timeout is generous, to allow for a busy host. The assertions are unaffected, because they measure CPU time.
 setDefaultTimeout(60_000);
 
 const arrayOf = <T>(count: number, make: (at: number) => T): T[] => Array.from({ length: count }, (_, at) => make(at));
@@ -125,8 +125,8 @@ test("a body with many empty objects is rejected before defaulting", () => {
   expect(decode(`{"spec":{"containers":[${items}]}}`, "application/json")).toThrow(
     "more than 100000 objects and lists",
   );
-  // Wraps bytes in protobuf field 2. That number happens to be used for the pod in the envelope, the spec in the pod,
-  // and each container in the spec.
+  // Wraps bytes in protobuf field 2. All three nesting levels happen to use that field number: Unknown.raw, Pod.spec
+  // and PodSpec.containers.
   const wrapInField2 = (bytes: Uint8Array): Uint8Array => {
     const size: number[] = [];
     for (let left = bytes.length; left > 0 || size.length === 0; left = Math.floor(left / 128))

@@ -13,8 +13,8 @@ import { alternativeOf, wireFields } from "./protobuf_alternatives.ts";
 const magic = [0x6b, 0x38, 0x73, 0x00];
 const maxDepth = 100;
 /**
- * The maximum number of values in a body. The number of objects and lists has a lower limit, `maxJsonObjects`, which is
- * shared with JSON.
+ * The maximum number of values in a body. Objects and lists also count against the stricter `maxJsonObjects` limit, as
+ * they do in JSON bodies.
  */
 const maxValues = 500_000;
 

@@ -34,12 +34,15 @@ export function wireFields({ name, fields }: Message): FieldMap {
   };
 }
 
-/** Unwraps a decoded alternative to its JSON value. Other messages are returned unchanged. */
+/**
+ * If `type` is a union message, returns the value of the alternative that is set. Other messages are returned
+ * unchanged.
+ */
 export function alternativeOf(type: Message, decoded: Record<string, unknown>): unknown {
   return alternatives.includes(type) ? (decoded.schema ?? decoded.other) : decoded;
 }
 
-/** The inverse of `alternativeOf`: wraps a JSON value in the fields of its protobuf message. */
+/** The inverse of `unwrapUnion`: wraps a JSON value in the fields of its protobuf message. */
 export function alternativeFields(type: Message, value: unknown): Record<string, unknown> {
   if (!alternatives.includes(type)) return isRecord(value) ? value : {};
   if (!isRecord(value)) return { other: value };

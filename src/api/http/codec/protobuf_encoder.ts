@@ -45,8 +45,8 @@ export function encodeMessage(schema: Message, value: unknown): Uint8Array {
     const descriptor = Object.hasOwn(fields, name) ? fields[name] : undefined;
     const number = descriptor?.number.at(-1);
     if (descriptor === undefined || number === undefined || fieldValue === undefined || fieldValue === null) continue;
-    // A struct that Go inlines in JSON is a nested message in protobuf. Wrap each of its fields in a separate copy of
-    // that message, because protobuf decoders merge repeated messages.
+    // If Go inlines a struct in JSON, protobuf still nests it as a message. Wrap this field in its own copy of each
+    // enclosing message. That is valid, because a decoder merges all occurrences of the same message field.
     const enclosingNumbers = descriptor.number.slice(0, -1);
     const encoded = encodeField(number, fieldType(descriptor), fieldValue);
     parts.push(enclosingNumbers.reduceRight((inner, outer) => field(outer, inner), encoded));

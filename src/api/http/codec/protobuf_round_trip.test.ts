@@ -82,8 +82,8 @@ function encodeMessage(message: Message, value: unknown): Uint8Array {
     const [first, ...inner] = descriptor?.number ?? [];
     if (descriptor === undefined || first === undefined) return [];
     const last = inner.pop();
-    // A struct that Go inlines in JSON is a nested message in protobuf. Wrap each of its fields separately, because
-    // decoders merge repeated messages.
+    // If Go inlines a struct in JSON, protobuf still nests it as a message. Wrap this field in its own copy of each
+    // enclosing message. That is valid, because a decoder merges all occurrences of the same message field.
     const bytes = encodeField(last ?? first, fieldType(descriptor), member);
     return [[...(last === undefined ? [] : [first, ...inner])].reduceRight((body, at) => field(at, body), bytes)];
   });
@@ -97,7 +97,8 @@ function normalized(type: Type, value: unknown): unknown {
   const entries = Object.entries(value).flatMap(([name, member]) => {
     const fieldDescriptor = type.type === "message" ? type.fields[name] : undefined;
     const inner = type.type === "map" ? type.value : fieldDescriptor && fieldType(fieldDescriptor);
-    // An embedded object has apiVersion and kind only in JSON, because they have no field number.
+    // Also drop fields without a protobuf field number, such as an embedded object's apiVersion and kind. They exist
+    // only in JSON.
     if (!inner || member === null || fieldDescriptor?.number.length === 0) return [];
     const isZero = member === "" || member === 0 || member === false;
     if (type.type === "message" && isZero && !fieldDescriptor?.required && omitsZero(type.name, name, inner.type))
@@ -112,7 +113,8 @@ function normalized(type: Type, value: unknown): unknown {
 }
 
 describe("protobuf round trip:", () => {
-  // CustomResourceDefinition schemas have union fields, which typed_objects.test.ts covers.
+  // Skip CustomResourceDefinition, because this test's encoder does not support its union fields. typed_objects.test.ts
+  // covers them.
   for (const { schema, apiVersion, kind } of allKinds.filter(({ kind }) => kind !== "CustomResourceDefinition"))
     test(`${apiVersion} ${kind}`, () => {
       fc.assert(

@@ -52,8 +52,8 @@ function row(
   columns: readonly Column<KubeObject>[],
   options: TableOptions,
 ): unknown {
-  // Safe cast: the API core returns only schema-checked objects of the kind that the columns belong to. Watch bookmarks
-  // have no name, so they are not passed to `column.cell`.
+  // Safe cast: the API core returns only validated objects of the requested kind. The exception is a watch bookmark,
+  // which has no name and gets empty cells below.
   const object = item as Observed<KubeObject>;
   const rows = items as readonly Observed<KubeObject>[];
   const hasName = stringAt(recordAt(item, "metadata"), "name") !== "";

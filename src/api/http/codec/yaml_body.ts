@@ -87,7 +87,8 @@ function scalarResolver(): (scalar: string) => unknown {
   const { schema, options: resolved } = new Document(null, options);
   const tags = schema.tags.flatMap((tag) => (tag.collection || tag.default !== true || !tag.test ? [] : [tag]));
   return (scalar) => {
-    // Fast path: no boolean or null is longer than `false`, so any longer scalar that starts with a letter is a string.
+    // Fast path: a scalar that starts with a letter or "/" is a string, unless it is a boolean or null. Those have at
+    // most five characters.
     if (scalar.length > 5 && /^[A-Za-z/]/.test(scalar)) return scalar;
     const tag = tags.find(({ test }) => test?.test(scalar));
     if (!tag) return scalar;
@@ -157,8 +158,8 @@ export function parseWithFullParser(text: string): ParsedYaml {
  */
 const maxLexemes = 200_000;
 /**
- * The maximum product of the alias count and the lexeme count. Resolving one alias searches the entire document, and
- * may expand to all of it.
+ * The limit for (number of aliases) x (number of lexemes), which estimates the cost of resolving aliases. Each alias
+ * requires a search of the entire document, and can expand to the size of the document.
  */
 const maxAliasWork = 10_000_000;
 
@@ -219,8 +220,8 @@ class DocumentChecker {
   }
 
   /**
-   * Returns the value of a map key. Throws if the key is a list or a map, because such a key would be serialized to a
-   * string again at every nesting level.
+   * Returns the value of a map key. Throws if the key is a list or a map. Deeply nested keys of that kind are very slow
+   * to convert, because each level is serialized to a string again.
    */
   #keyOf(key: unknown): unknown {
     this.#recordAnchor(key);

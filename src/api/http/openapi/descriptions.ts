@@ -9,7 +9,7 @@ export type Descriptions = Readonly<Record<string, Readonly<Record<string, strin
 /**
  * Loads Kubernetes' published API descriptions for `kubectl explain`. They are stored compressed in descriptions.json,
  * along with their license notice. scripts/api_descriptions.ts generates that file. The result is not cached, because
- * it takes a megabyte.
+ * it would use about 1 MB of memory.
  */
 export async function loadDescriptions(): Promise<Descriptions> {
   const { default: packed } = await import("./descriptions.json", { with: { type: "json" } });

@@ -28,8 +28,8 @@ interface GroupVersion {
 }
 
 /**
- * Serves /openapi/v2, /openapi/v3 and the v3 documents. A v3 document is generated on demand and not cached, because it
- * takes several hundred kilobytes and clients cache it by its hash.
+ * Serves /openapi/v2, /openapi/v3 and the v3 documents. The server generates each v3 document on demand instead of
+ * caching it. A document is several hundred kilobytes, and clients already cache it by hash.
  */
 export class OpenApiRoutes {
   readonly #kinds: KindRegistry;
@@ -89,8 +89,8 @@ export class OpenApiRoutes {
   }
 
   /**
-   * Serves the v2 document in the format that the client accepts. `extensionDefinitions` are the extension servers'
-   * definitions.
+   * Serves the v2 document in the format that the client accepts. `extensionDefinitions` has the schemas of aggregated
+   * APIs, with one entry per extension API server.
    */
   async v2(request: Request, extensionDefinitions: readonly AggregatedDefinitions[] = []): Promise<Response> {
     const encoding = negotiateV2Encoding(request.headers.get("accept"));

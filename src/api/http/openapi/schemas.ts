@@ -13,12 +13,15 @@ export interface GroupVersionKind {
 
 const apimachinery = "io.k8s.apimachinery.pkg";
 /**
- * The definition from which custom resources copy the descriptions of apiVersion, kind and metadata. Any built-in kind
- * would do.
+ * Custom resources copy the descriptions of apiVersion, kind and metadata from this definition. The choice of ConfigMap
+ * is arbitrary, because all built-in kinds have these fields.
  */
 export const commonFieldsDefinition = "io.k8s.api.core.v1.ConfigMap";
 
-/** How an OpenAPI version refers to definitions and describes scalars that have several types. */
+/**
+ * The differences between OpenAPI v2 and v3: the form of a `$ref`, and the schemas of multi-type scalars such as
+ * IntOrString.
+ */
 export interface OpenApiDialect {
   /** The prefix of a `$ref`. */
   readonly referencePrefix: string;
@@ -31,7 +34,6 @@ export interface OpenApiDialect {
   customResourceSchema(resource: CustomResource, objectFields: JsonSchema): JsonSchema;
 }
 
-/** The dialect of OpenAPI v3. */
 export const openApiDialect: OpenApiDialect = {
   referencePrefix: "#/components/schemas/",
   wrapsReferences: true,
@@ -42,8 +44,8 @@ export const openApiDialect: OpenApiDialect = {
 };
 
 /**
- * The dialect of OpenAPI v2, which has no oneOf. Its clients accept a number where a string is declared, and any value
- * if the schema has no type.
+ * OpenAPI v2 has no oneOf, so Quantity and IntOrString are declared as strings. That works because v2 clients also
+ * accept a number for a string. A schema without a type accepts any value.
  */
 export const swaggerDialect: OpenApiDialect = {
   referencePrefix: "#/definitions/",
@@ -95,7 +97,10 @@ function withEnum(schema: JsonSchema, values: readonly string[]): JsonSchema {
   return { ...schema, enum: values };
 }
 
-/** The required fields of a message that is not in Kubernetes' own definitions, such as those of the metrics API. */
+/**
+ * Returns a message's required fields according to Wherry's own schema. This is the fallback for types that are not in
+ * Kubernetes' OpenAPI, such as the types of the metrics API.
+ */
 function requiredFromDescriptors({ name, fields }: Message): string[] {
   if (name.startsWith("io.k8s.api.")) return [];
   return Object.entries(fields).flatMap(([field, { required }]) => (required ? [field] : []));
@@ -194,7 +199,7 @@ export class SchemaCollection {
     return this.#reference(list);
   }
 
-  /** The fields that every object has, with the published descriptions, which are the same for all kinds. */
+  /** Returns the schemas of apiVersion, kind and metadata, with Kubernetes' descriptions. */
   #objectFields(): JsonSchema {
     const field = (name: string, schema: JsonSchema) =>
       this.#withKeywords(schema, this.#descriptionOf(commonFieldsDefinition, name));

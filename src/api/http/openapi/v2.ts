@@ -9,8 +9,9 @@ import { type JsonSchema, SchemaCollection, swaggerDialect } from "./schemas.ts"
 
 /**
  * The definitions of an OpenAPI v2 document. Wherry's v2 document defines all kinds, but has no paths. kubectl still
- * uses v2 for two things: to validate the items of a `kind: List`, which has no path in v3, and for `kubectl explain
- * --output plaintext-openapiv2`.
+ * needs v2 for two things:
+ * - Validating the items of a `kind: List`, because v3 does not describe that kind.
+ * - `kubectl explain --output plaintext-openapiv2`.
  */
 export type Definitions = Readonly<Record<string, JsonSchema>>;
 
@@ -66,7 +67,7 @@ export const protobufEncoding: DocumentEncoding = {
     ]),
 };
 
-/** Encodes Definitions or Properties, which are both a repeated NamedSchema. */
+/** Encodes the protobuf message Definitions or Properties. Each of them is a list of NamedSchema messages. */
 function namedSchemas(schemas: Readonly<Record<string, unknown>>): Uint8Array {
   return concatBytes(
     Object.entries(schemas).map(([name, schema]) =>
@@ -104,7 +105,8 @@ function encodeKeyword(keyword: string, value: unknown): Uint8Array[] {
     case "items":
       return [field(23, field(1, encodeSchema(value)))];
     case "properties":
-      // Empty properties would allow no field, whereas absent properties allow any field.
+      // Omit an empty `properties`. Clients would read it as "no field is allowed", whereas without it any field is
+      // allowed.
       return isRecord(value) && Object.keys(value).length > 0 ? [field(25, namedSchemas(value))] : [];
     default:
       if (validationKeywords.has(keyword)) return [];

@@ -14,8 +14,8 @@ const maxDepth = 100;
 export type AggregatedDefinitions = Readonly<Record<string, unknown>>;
 
 /**
- * Returns the definitions that one group version's paths refer to, directly or indirectly. The others are dropped, so
- * that an extension server can describe only the API that it serves.
+ * Returns the definitions that are reachable from the paths of one group version. All other definitions are dropped, so
+ * that an extension server cannot describe APIs that it does not serve.
  */
 export function definitionsOfVersion(document: unknown, group: string, version: string): AggregatedDefinitions {
   const allDefinitions = recordAt(document, "definitions");
@@ -26,7 +26,8 @@ export function definitionsOfVersion(document: unknown, group: string, version: 
   for (let name = namesToVisit.pop(); name !== undefined; name = namesToVisit.pop()) {
     const definition = allDefinitions[name];
     if (found.has(name) || !isRecord(definition)) continue;
-    // Drop other groups' kinds, so that clients do not find an extension server's definition of a built-in kind.
+    // Keep only the GVKs in this group version. Otherwise, a client that looks up a built-in kind could get the
+    // extension server's definition.
     const kinds = arrayAt(definition, kindsKey).filter(
       (kind) => isRecord(kind) && kind.group === group && kind.version === version,
     );

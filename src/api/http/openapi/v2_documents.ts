@@ -6,7 +6,10 @@ import { commonFieldsDefinition } from "./schemas.ts";
 import { type DocumentEncoding, definitionsOf } from "./v2.ts";
 import { type AggregatedDefinitions, withUniqueNames } from "./v2_aggregated.ts";
 
-/** The encoded definitions of the built-in kinds, and the data needed to encode other definitions. */
+/**
+ * The built-in part of the document. `names` and `descriptions` are needed later, to add the definitions of custom
+ * resources.
+ */
 interface EncodedBuiltInKinds {
   readonly encoded: Uint8Array;
   readonly hash: string;
@@ -19,7 +22,7 @@ const cacheTtlMs = 60_000;
 /**
  * Builds the OpenAPI v2 document in JSON and protobuf. Most of the document describes the built-in kinds, which never
  * change and take 100 ms to encode. Clients that install CRDs fetch the document after each CRD, so the built-in part
- * is cached until a minute after the last request.
+ * is cached. The cache expires one minute after the last request.
  */
 export class OpenApiV2Documents {
   readonly #kinds: KindRegistry;
@@ -60,6 +63,7 @@ export class OpenApiV2Documents {
         ? {}
         : withUniqueNames(new Set([...names, ...Object.keys(custom)]), extensionDefinitions);
     const encodedExtras = encoding.encodeDefinitions({ ...custom, ...fromExtensions });
+    // To avoid hashing the large built-in part again, hash a smaller document that contains `builtInHash` instead.
     const hash = hashOf(encoding.assembleDocument(`${this.#version} ${builtInHash}`, [encodedExtras]));
     if (generation === this.#generation && extensionDefinitions.length === 0) this.#hashes.set(encoding, hash);
     return { bytes: encoding.assembleDocument(this.#version, [encoded, encodedExtras]), hash };

@@ -205,13 +205,13 @@ function subresourceOperations(kinds: KindRegistry, sub: ApiSubresource, schemas
   const apiVersion = apiVersionOf(sub.group, sub.version);
   const servedKind = kinds.byKind(apiVersion, sub.kind);
   const message = schemaOf(kinds, apiVersion, sub.kind);
-  // Parameter kinds such as PodExecOptions, and kinds that are not served, have no schema to refer to.
+  // Fall back to a generic object if the kind has no known schema, as with PodExecOptions.
   const schema = servedKind
     ? schemas.addKind(servedKind)
     : message
       ? schemas.add(message, [{ group: sub.group, version: sub.version, kind: sub.kind }])
       : { type: "object" };
-  // Subresources with an options kind, such as PodExecOptions, have the connect action for every method.
+  // A subresource whose kind ends in "Options", such as pods/exec, has the action "connect" for every HTTP method.
   const connectAction = sub.kind.endsWith("Options") ? { "x-kubernetes-action": "connect" } : {};
   return Object.fromEntries(
     sub.verbs.map((verb) => [

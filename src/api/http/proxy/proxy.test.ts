@@ -147,6 +147,7 @@ test("a protocol switch is passed through to the client", async () => {
     "sec-websocket-protocol": "base64url.bearer.authorization.k8s.io.YWRtaW4, chat",
   });
   if (!("switchTo" in result)) throw new Error("it was not switched");
+  // `switchTo` holds the headers of the 101 response.
   expect(result.switchTo.get("sec-websocket-accept")).toBe("x");
   expect(sent[0]?.headers.get("upgrade")).toBe("websocket");
   expect(sent[0]?.headers.get("sec-websocket-protocol")?.trim()).toBe("chat");

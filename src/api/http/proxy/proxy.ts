@@ -39,11 +39,13 @@ export async function serveProxy(
 
   // The prefix is /api/v1/nodes/NAME/proxy (5 segments) or /api/v1/namespaces/NAMESPACE/PLURAL/NAME/proxy (7).
   const { prefix, rest } = splitPath(url.pathname, namespace === undefined ? 5 : 7);
-  // A page's URL must end in "/", or its relative links would resolve outside the proxy path.
+  // Redirect ".../proxy" to ".../proxy/". Without the slash, a page's relative links would resolve outside the proxy
+  // path.
   if (rest === "" && (request.method === "GET" || request.method === "HEAD") && !wantsUpgrade(request))
     return new Response(null, { status: 301, headers: { location: `${prefix}/${url.search}` } });
   const { group, version } = path;
   const kind = `${resource.kind.kind}ProxyOptions`;
+  // Run admission for the CONNECT operation.
   await options.core.connect({
     identity,
     resource: { group, version, plural },

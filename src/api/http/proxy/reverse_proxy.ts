@@ -30,7 +30,8 @@ export async function reverseProxy(
   upstream: UpstreamRequest,
 ): Promise<Response | ProtocolSwitch> {
   const isGetOrHead = request.method === "GET" || request.method === "HEAD";
-  // The Fetch API's Request hides the body of a GET or HEAD, so the upstream would wait for a body that never arrives.
+  // Reject a GET or HEAD that has a body. The Fetch API's Request hides that body, so the upstream would wait for it
+  // forever.
   if (
     isGetOrHead &&
     (Number(request.headers.get("content-length") ?? 0) > 0 || request.headers.has("transfer-encoding"))
@@ -49,6 +50,7 @@ export async function reverseProxy(
     const { url, tls, identityHeaders } = upstream;
     const connectionOptions = {
       ...(tls === undefined ? {} : { tls }),
+      // The relay sends `repeated` headers as one line per value, instead of joining the values with commas.
       ...(identityHeaders === undefined ? {} : { repeated: identityHeaders }),
     };
     response = await relay.send({ url, method, headers, body, signal, ...connectionOptions });
@@ -62,6 +64,7 @@ export async function reverseProxy(
     );
   }
   const { switched } = response;
+  // `switchTo` holds the headers of the 101 response. After that response, bytes are copied in both directions.
   if (switched) return { switchTo: response.headers, serveRaw: (connection) => splice(connection, switched) };
   const { status, headers: responseHeaders, body } = upstream.rewrite ? await upstream.rewrite(response) : response;
   removeHopByHopHeaders(responseHeaders);

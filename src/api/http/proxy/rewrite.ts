@@ -96,8 +96,8 @@ async function rewriteHtml(
 }
 
 /**
- * Decodes the body as Latin-1. It maps each byte to one character, so the page's bytes are preserved whatever its real
- * encoding is.
+ * Decodes the body as Latin-1, which maps each byte to one character. That preserves the page's bytes, regardless of
+ * its real encoding.
  */
 async function* asLatin1(body: ReadableStream<Uint8Array>): AsyncGenerator<string> {
   for await (const chunk of bodyChunks(body)) yield Buffer.from(chunk).toString("latin1");

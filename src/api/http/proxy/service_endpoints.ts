@@ -43,14 +43,14 @@ export class ObjectReader {
 export interface ServiceEndpoint {
   readonly address: string;
   readonly port: string;
-  /** The name of the pod in the endpoint's targetRef. It is not verified. */
+  /** The pod name from the endpoint's targetRef. The caller must check that this pod really has `address`. */
   readonly podName: string | undefined;
 }
 
 /**
- * Returns the ready endpoints of a Service port. To spread the load, the list is rotated by `randomFraction`, a random
- * number from 0 to 1. `port` is a number, a name or "". Throws StatusError 503 if the Service has no port with that
- * number.
+ * Returns the ready endpoints of a Service port. To spread the load, the list starts at a random endpoint, chosen by
+ * `randomFraction` (0 to 1). `port` is a port number, a port name, or "" for the unnamed port. Throws StatusError 503
+ * if `port` is a number that the Service does not expose.
  */
 export async function serviceEndpoints(
   reader: ObjectReader,

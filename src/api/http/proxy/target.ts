@@ -50,7 +50,10 @@ export async function proxyTarget(
   return { origin: originOf(proxyName.scheme, stringAt(nodeAddress, "address"), proxyName.port) };
 }
 
-/** Returns the pod's origin. The port defaults to the first container port, and then to the scheme's default port. */
+/**
+ * Returns the pod's origin. If the URL has no port, the first container port is used. If the pod declares no port
+ * either, the scheme's default port is used.
+ */
 function podOrigin(pod: unknown, { scheme, port }: ProxyName): ProxyTarget {
   const ports = arrayAt(recordAt(pod, "spec"), "containers").flatMap((container) => arrayAt(container, "ports"));
   const firstPort = recordAt({ port: ports[0] }, "port").containerPort;

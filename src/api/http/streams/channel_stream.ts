@@ -1,7 +1,8 @@
 /**
  * Kubernetes' remote command protocol over WebSocket. The first byte of each frame is its channel number. The versions
  * differ as follows:
- * - channel.k8s.io (also the default without a subprotocol) sends plain text on the error channel, only on failure.
+ * - channel.k8s.io reports a failure as plain text on the error channel, and does not report success. It is the default
+ *   if the client offers no subprotocol.
  * - v4 sends a JSON Status on the error channel.
  * - v5 adds the frame [255, channel], which half-closes a channel so that, for example, `cat` sees end of file.
  */
@@ -50,7 +51,7 @@ export async function serveChannels(
   await input;
 }
 
-/** Reports on the error channel why the stream could not be opened. */
+/** Sends an error on the error channel, and closes the connection. Used if the container stream could not be opened. */
 export async function failChannels(connection: WebSocketConnection, rejection: StatusError): Promise<void> {
   await sendStatus(connection, rejection.toStatus());
   connection.close(1000);

@@ -4,7 +4,8 @@ const bytes = (text: string) => new TextEncoder().encode(text);
 const text = (frame: Uint8Array) => new TextDecoder().decode(frame);
 
 /**
- * A process that reads its input to the end, echoes it to stdout and in upper case to stderr, and exits with `code`.
+ * A fake process that reads stdin to the end and then exits with `code`. It writes the input to stdout, and an
+ * upper-case copy to stderr.
  */
 export class EchoProcess implements ContainerStream {
   readonly output: AsyncIterable<{ stream: "stdout" | "stderr"; bytes: Uint8Array }>;

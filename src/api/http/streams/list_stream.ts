@@ -45,8 +45,8 @@ export function encodeList(
 }
 
 /**
- * Assembles a JSON list in chunks from the cached serialized bytes of its items. It does not allocate per item, because
- * that would dominate the cost.
+ * Assembles a JSON list in chunks, from items that are already serialized. It avoids allocating memory for each item,
+ * because those allocations would take most of the time.
  */
 class ListWriter {
   readonly #options: ListEncodingOptions;
@@ -93,7 +93,10 @@ class ListWriter {
     return chunk.subarray(0, at + tail.length);
   }
 
-  /** The length of `"kind":"...","apiVersion":"...",` after the item's opening brace, or 0. */
+  /**
+   * Returns the length of the `"kind":"...","apiVersion":"...",` text that follows the item's opening brace. Returns 0
+   * if the item does not start with those fields.
+   */
   #kindFieldsLength(item: Uint8Array): number {
     if (this.#kindPrefix === undefined || !startsWith(item, this.#kindPrefix)) {
       const prefix = kindAtStart.exec(decoder.decode(item.subarray(0, maxPrefixBytes)))?.[0];

@@ -96,7 +96,10 @@ function flag(parameters: URLSearchParams, name: string): boolean {
   return value !== null && isTrue(value);
 }
 
-/** Uses the pod's status to explain why a container has no log, with the kubelet's messages. */
+/**
+ * Returns an error that explains why a container has no log, based on the pod's status. The messages match the
+ * Kubernetes kubelet's.
+ */
 function missingLogError(target: PodTarget, container: string, previous: boolean): StatusError | undefined {
   const status = recordAt(target.pod, "status");
   const containerStatus = ["containerStatuses", "initContainerStatuses", "ephemeralContainerStatuses"]

@@ -14,9 +14,13 @@ import { EchoProcess } from "./echo_process.test_support.ts";
 const path = "/api/v1/namespaces/default/pods/web";
 const bytes = (text: string) => new TextEncoder().encode(text);
 const text = (frame: Uint8Array) => new TextDecoder().decode(frame);
+/** Builds a frame. The channels are 0 (stdin), 1 (stdout), 2 (stderr), 3 (error), 4 (resize) and 255 (half-close). */
 const frameOf = (channel: number, payload: string) => new Uint8Array([channel, ...bytes(payload)]);
 
-/** A fake client that sends `frames`, then keeps the connection open until the server closes it. */
+/**
+ * A connection from a fake client that sends `frames`. If `disconnects` is true, the client then disconnects.
+ * Otherwise, it waits for the server to close the connection. `sent` collects the server's frames.
+ */
 function connectionOf(protocol: string, frames: readonly Uint8Array[], hangUp = false) {
   const sent: Uint8Array[] = [];
   const closing = Promise.withResolvers<number>();

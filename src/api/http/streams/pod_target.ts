@@ -26,7 +26,8 @@ export async function podTarget(options: HttpOptions, resource: ResourceRequest,
     namespace,
     name,
   });
-  // As for other reads, resourceVersion=0 allows a stale read, so logs are available without quorum.
+  // A log request with resourceVersion=0 may use a stale copy of the pod. This keeps logs available while the cluster
+  // has no quorum.
   const allowsStale = subresource === "log" && resource.url.searchParams.get("resourceVersion") === "0";
   const pod = await readPod(options, namespace, name, allowsStale);
   const uid = stringAt(recordAt(pod, "metadata"), "uid");
@@ -34,7 +35,7 @@ export async function podTarget(options: HttpOptions, resource: ResourceRequest,
 }
 
 /**
- * Reads the pod with the API server's own identity, because a user with permission for pods/log may not be allowed to
+ * Reads the pod with the API server's own identity, because a user with permission for pods/log might not be allowed to
  * read the pod itself.
  */
 async function readPod(options: HttpOptions, namespace: string, name: string, allowsStale: boolean): Promise<unknown> {
@@ -69,7 +70,7 @@ export function chooseContainer({ pod, ref }: PodTarget, requestedName: string |
   const spec = recordAt(pod, "spec");
   const names = (key: string) => arrayAt(spec, key).map((container) => stringAt(container, "name"));
   const containers = names("containers");
-  // The same order as in kube-apiserver.
+  // List the containers in the same order as kube-apiserver's error message.
   const all = [...names("initContainers"), ...containers, ...names("ephemeralContainers")];
   if (requestedName !== null && requestedName !== "") {
     if (!all.includes(requestedName)) throw badRequest(`container ${requestedName} is not valid for pod ${ref.name}`);

@@ -20,9 +20,10 @@ import { isSpdy, serveSpdyStreams, switchToSpdy } from "./spdy_streams.ts";
 import { acceptChannels, bodyFrames, bodyProtocols, withBase64Forms } from "./websocket_text.ts";
 
 /**
- * Upgrades exec, attach, port-forward and WebSocket log requests. The subprotocol is checked after the request itself,
- * so that a subprotocol error does not hide other errors. This matters because kubectl falls back to SPDY after a
- * rejected WebSocket handshake, and prints only the error of that second attempt.
+ * Upgrades an exec, attach, port-forward or log request to WebSocket or SPDY.
+ *
+ * The request is validated before the subprotocol is negotiated, so that a subprotocol error cannot hide the real
+ * problem. kubectl retries a rejected WebSocket handshake over SPDY, and prints only the second error.
  */
 export async function upgradePod(
   options: HttpOptions,
@@ -80,8 +81,8 @@ export async function upgradePod(
     const stream = await open();
     return acceptChannels(protocol, (connection) => serveChannels(connection, stream, requestedStreams));
   } catch (error) {
-    // Report the error in the stream. After a failed handshake, kubectl would retry over SPDY and print that error
-    // instead.
+    // Accept the handshake, and send the error on the error channel. If the handshake failed instead, kubectl would
+    // retry over SPDY and print only the error of the retry.
     if (!(error instanceof StatusError)) throw error;
     return acceptChannels(protocol, (connection) => failChannels(connection, error));
   }

@@ -1,6 +1,7 @@
 /**
- * pods/portforward over WebSocket, in two forms. kubectl 1.31 and later tunnels SPDY ("SPDY/3.1+portforward.k8s.io"),
- * with a pair of streams for each connection. Other clients use two channels for each requested port.
+ * Serves pods/portforward. Two protocols are supported:
+ * - SPDY, with a pair of streams for each connection. kubectl 1.31 and later tunnel SPDY through a WebSocket.
+ * - WebSocket channels, with two channels for each requested port.
  */
 
 import type { ByteStream } from "../../../additions/wherry_api/node/kubelet_link.ts";
@@ -13,8 +14,8 @@ export const tunnelProtocol = "SPDY/3.1+portforward.k8s.io";
 export const portStreamProtocol = "portforward.k8s.io";
 export const portChannelProtocol = "v4.channel.k8s.io";
 /**
- * Like v4, but the client can half-close a channel by sending [255, channel], as in exec. Kubernetes does not support
- * port-forward over v5.
+ * Like v4, but the client can half-close a channel by sending [255, channel], as in exec. Port-forward over v5 is a
+ * Wherry extension.
  */
 export const halfClosingPortProtocol = "v5.channel.k8s.io";
 
@@ -48,7 +49,8 @@ export async function serveTunnel(
     },
   });
   try {
-    // Copy the message, because the parsed SPDY frames are views of its buffer, and a stream may queue those frames.
+    // Copy each message. The parsed SPDY frames point into the message's buffer, and may still be queued when the next
+    // message arrives.
     for await (const message of connection.messages) await session.receive(message.slice());
     connection.close(1000);
   } finally {
@@ -63,7 +65,7 @@ async function forward(
   port: number,
   dial: Dial,
 ): Promise<void> {
-  // Data may arrive before the connection to the pod is open.
+  // Queue the writes behind the dial, because data may arrive before the connection to the pod is open.
   const podStreamPromise = dial(port);
   let pendingWrites: Promise<unknown> = podStreamPromise.catch(() => undefined);
   let queuedBytes = 0;
@@ -115,7 +117,7 @@ export async function servePortChannels(
     frame.set(bytes, 1);
     return connection.send(frame);
   };
-  // Data may arrive before the connection to the pod is open.
+  // Keep the connections as promises, because data may arrive before a connection to the pod is open.
   const streams = ports.map((port) => {
     const podStreamPromise = dial(port);
     // The error is handled below, after the port numbers have been sent.
@@ -140,7 +142,7 @@ export async function servePortChannels(
     if (channel === 255 && connection.protocol === halfClosingPortProtocol)
       void streams[(message[1] ?? 0) / 2]?.then((stream) => stream.end()).catch(() => undefined);
     if (channel % 2 === 1) continue;
-    // A failed connection has already reported the error on its error channel.
+    // Ignore a failure here, because it is already reported on the port's error channel.
     await streams[channel / 2]?.then((stream) => stream.write(message.slice(1))).catch(() => undefined);
   }
   for (const stream of streams) void stream.then((open) => open.close()).catch(() => undefined);

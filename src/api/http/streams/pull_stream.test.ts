@@ -9,6 +9,10 @@ import { pullStream } from "./pull_stream.ts";
 
 const deno = join(import.meta.dirname, `../../../../node_modules/@deno/linux-${process.arch}-glibc/deno`);
 const Address = z.object({ port: z.int(), ca: z.string() });
+/**
+ * The server's state for one response: the number of lines produced, the number of `release` calls, and whether the
+ * response has finished.
+ */
 const State = z.object({ produced: z.int(), released: z.int(), isWritten: z.boolean() }).partial();
 type State = z.infer<typeof State>;
 
@@ -68,6 +72,7 @@ describe.each([
   const waitUntilFinished = (name: string) =>
     stateWhen(name, ({ isWritten, released }) => isWritten === true && released !== 0);
 
+  // A "direct" body is the pullStream itself. A "piped" body passes through a TransformStream first.
   describe.each(["direct", "piped"])("a %s body", (path) => {
     test("pauses while the client does not read, and then arrives complete and in order", async () => {
       const [name, count] = [`slow-${path}`, 10_000];

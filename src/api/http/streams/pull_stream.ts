@@ -10,8 +10,8 @@ export interface PullStream<T> {
 }
 
 /**
- * Creates a response body that reads from its source only on demand. A watch or a followed log usually ends when the
- * client disconnects while a read is pending. The result of that read is discarded.
+ * Creates a response body that reads from its source only on demand. If the client disconnects during a read, the
+ * result of that read is discarded. This is the usual way for a watch or a followed log to end.
  */
 export function pullStream<T>({ source, encode, encodeError, release }: PullStream<T>): ReadableStream<Uint8Array> {
   let isFinished = false;

@@ -19,7 +19,8 @@ function compressor(level: number) {
   return (bytes: Uint8Array) =>
     new Promise<Uint8Array>((resolve, reject) => {
       let output: number[] = [];
-      // A flush ends with an empty stored block. Its callback may run before its bytes are emitted.
+      // Detect the end of the flush by its final bytes, 00 00 FF FF. The flush callback is not reliable, because it may
+      // run before the bytes are emitted.
       const collect = (chunk: Buffer) => {
         output = [...output, ...chunk];
         if (output.slice(-4).join() !== "0,0,255,255") return;
@@ -121,6 +122,7 @@ function frames(bytes: readonly Uint8Array[]) {
 }
 
 function clientOf(protocol: string) {
+  // The frames that the server has sent to this client.
   const sent: Uint8Array[] = [];
   const queue: Uint8Array[] = [];
   let wake = () => {};
@@ -276,6 +278,7 @@ test("a client disconnect or a stream reset closes the connection to the pod", a
   ] as const)
     client.send(synStream(id, await compress(headerBlock({ streamtype: "data", port: "1", requestid: request }))));
   await until(() => podStreams.length === 2, "both are dialled");
+  // Send RST_STREAM for stream 1.
   client.send(Uint8Array.from([0x80, 3, 0, 3, 0, 0, 0, 8, ...uint32(1), ...uint32(5)]));
   await until(() => podStreams[0]?.closed === true, "the reset stream is closed");
   expect(podStreams[1]?.closed).toBe(false);

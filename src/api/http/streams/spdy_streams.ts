@@ -16,10 +16,7 @@ export function isSpdy(request: Request): boolean {
   return /^spdy\/3\.1$/i.test(request.headers.get("upgrade") ?? "");
 }
 
-/**
- * Accepts the upgrade. `supportedProtocols` lists the supported stream protocols, and the client must offer one of
- * them.
- */
+/** Accepts an upgrade to SPDY. Throws 403 unless the client offers one of `supportedProtocols`. */
 export function switchToSpdy(
   request: Request,
   supportedProtocols: readonly string[],
@@ -53,7 +50,7 @@ export async function serveSpdyStreams(
   containerStreamPromise: Promise<ContainerStream>,
   options: ContainerStreamOptions,
 ): Promise<void> {
-  // The error is handled once all streams are open.
+  // Avoid an unhandled rejection. The error is handled below, once the client has opened all streams.
   containerStreamPromise.catch(() => undefined);
   const expectedStreams = ["error", ...(["stdin", "stdout", "stderr"] as const).filter((name) => options[name])];
   if (options.tty) expectedStreams.push("resize");
@@ -68,7 +65,8 @@ export async function serveSpdyStreams(
       streams.set(name, stream);
       if (name === "stdin") forwardStdin(stream, containerStreamPromise);
       if (name === "resize") forwardResizes(stream, containerStreamPromise);
-      // Compare only the count, as Kubernetes does: a client with a TTY may open stderr instead of resize.
+      // Compare only the number of streams, not their types, as Kubernetes does. A client with a TTY may open a
+      // "stderr" stream instead of a "resize" stream.
       if (streams.size === expectedStreams.length) allStreamsOpen.resolve();
     },
   });
@@ -104,7 +102,7 @@ export async function serveSpdyStreams(
 }
 
 function forwardStdin(stream: SpdyStream, containerStreamPromise: Promise<ContainerStream>): void {
-  // Writes fail after the process has exited. The exit is reported on the error stream.
+  // Ignore write errors, which occur after the process has exited. The exit itself is reported on the error stream.
   stream.onData = (bytes) =>
     containerStreamPromise.then((process) => process.writeStdin(bytes.slice())).catch(() => undefined);
   stream.onEnd = () => void containerStreamPromise.then((process) => process.endStdin()).catch(() => undefined);

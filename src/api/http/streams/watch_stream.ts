@@ -25,7 +25,7 @@ export interface WatchStreamOptions {
   /** Aborted when the client disconnects. */
   readonly disconnectSignal: AbortSignal;
   readonly warnings?: readonly string[];
-  /** Starts the watch. The watch calls `onDropped` if it ends because the client is too slow. */
+  /** Starts the watch. `onDropped` is called if the watch is terminated because the client is too slow. */
   start(signal: AbortSignal, onDropped: () => void): AsyncIterable<CoreEvent>;
   /** Encodes one event, including its newline or length prefix. */
   encode(event: CoreEvent): Uint8Array;
@@ -70,8 +70,8 @@ export async function watchResponse(options: WatchStreamOptions): Promise<Respon
     throw error;
   }
   const firstEvent = events.next();
-  // An invalid request fails quickly and gets an HTTP status. A 410 is sent as an ERROR event instead, because clients
-  // expect a 410 in the event stream.
+  // Wait briefly for an early error, so that an invalid request gets an HTTP error status. The exception is 410 Gone,
+  // which clients expect as an ERROR event in the stream.
   const earlyFailure = firstEvent.catch((error: unknown) => {
     if (!(error instanceof StatusError) || error.code !== 410) throw error;
   });

@@ -18,7 +18,10 @@ const encoder = new TextEncoder();
 const decoder = new TextDecoder();
 const digitZero = 0x30;
 
-/** Streams a response body over a WebSocket, with one frame per chunk. */
+/**
+ * Streams a response body over a WebSocket, with one frame per chunk. The first `skipBytes` bytes of each chunk are
+ * dropped.
+ */
 export function bodyFrames(
   response: Response,
   protocol: string,
@@ -49,13 +52,14 @@ async function drain(messages: WebSocketConnection["messages"]): Promise<void> {
 }
 
 /**
- * Maps a base64 protocol such as "v4.base64.channel.k8s.io" to its binary form. Returns undefined for other protocols.
+ * Maps a base64 protocol such as "v4.base64.channel.k8s.io" to its binary variant. Returns undefined for other
+ * protocols.
  */
 function binaryForm(protocol: string): string | undefined {
   return protocol.includes("base64.channel.") ? protocol.replace("base64.", "") : undefined;
 }
 
-/** Adds the base64 variant of each channel protocol except v5, which has none. */
+/** Adds the base64 variant of each channel protocol. v5 has no base64 variant. */
 export function withBase64Forms(protocols: readonly string[]): readonly string[] {
   const forms = protocols.flatMap((protocol) =>
     protocol.endsWith("channel.k8s.io") && !protocol.startsWith("v5.")

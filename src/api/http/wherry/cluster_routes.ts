@@ -12,6 +12,7 @@ import { readJson } from "./json_body.ts";
 export function caCertResponse({ cluster }: HttpOptions): Response {
   if (cluster === undefined) return pathNotFound();
   const response = textResponse(200, cluster.caPem);
+  // Tell a joining server that this server supports server-to-server RPC.
   response.headers.set(rpcVersionHeader, "1");
   return response;
 }
@@ -35,8 +36,8 @@ export async function serveTokens(options: HttpOptions, identity: Identity, requ
 }
 
 /**
- * Manages the keys for encryption at rest. For administrators. POST rotates the key. PUT installs keys, which is how
- * servers that run older releases distribute a rotated key.
+ * Manages the keys for encryption at rest. For administrators. POST rotates the key. PUT installs the given keys: a
+ * server on an older release sends a PUT to distribute the keys after a rotation.
  */
 export async function serveEncryptionKeys(
   options: HttpOptions,
@@ -54,7 +55,8 @@ export async function serveEncryptionKeys(
 
 /**
  * GET streams a backup of the cluster, including Secrets. For administrators. An error during the transfer truncates
- * the response, so the client must verify the archive.
+ * the response, so the client must verify the archive. `hasVolumeData` is a query parameter that says whether the
+ * client will store volume data next to the archive.
  */
 export async function serveBackup(
   { cluster, authorizer }: HttpOptions,
@@ -106,7 +108,7 @@ export function serveAgents({ cluster, authorizer }: HttpOptions, identity: Iden
   return jsonResponse(200, { agents: cluster.agents() });
 }
 
-/** GET lists the members, and DELETE removes one. For administrators. */
+/** GET lists the members of the control plane, and DELETE removes a member. For administrators. */
 export async function serveMembers(
   options: HttpOptions,
   identity: Identity,

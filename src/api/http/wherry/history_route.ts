@@ -6,8 +6,8 @@ import type { HttpOptions } from "../options.ts";
 import { jsonResponse, pathNotFound } from "../respond.ts";
 
 /**
- * Serves past Events to users who can list Events. The last log lines of containers are included only if the user can
- * also get pods/log.
+ * Serves past Events to users who can list Events. The history also stores containers' last log lines. These are
+ * included only if the user can also get pods/log.
  */
 export async function serveHistory(options: HttpOptions, identity: Identity, url: URL): Promise<Response> {
   const { history, authorizer } = options;
@@ -22,6 +22,7 @@ export async function serveHistory(options: HttpOptions, identity: Identity, url
   authorize(authorizer, { identity, verb: "list", group: "", resource: "events", namespace });
   const logAccess = { identity, verb: "get", group: "", resource: "pods", subresource: "log", namespace };
   const includesLogLines = authorizer.decide(logAccess).allowed;
+  // Other servers set the `own` parameter to get only this server's history, instead of the whole cluster's.
   const items = await history.read({ namespace, sinceMs, includesLogLines, isLocalOnly: url.searchParams.has("own") });
   return jsonResponse(200, { kind: "EventList", apiVersion: "v1", metadata: {}, items });
 }

@@ -6,9 +6,9 @@ import type { HttpOptions } from "../options.ts";
 import { jsonResponse, pathNotFound } from "../respond.ts";
 
 /**
- * Serves this node's container images to the other servers, and to an agent (worker node) if one of its pods uses the
- * image. RBAC cannot grant access to anyone else, because an image may contain data that is not visible from its
- * running pods.
+ * Serves this node's container images to other nodes. A server (control-plane node) can download any image. An agent
+ * (worker node) can download only the images that its pods use. All other users are rejected regardless of RBAC,
+ * because an image may contain data that its running pods do not expose.
  */
 export async function serveImage(options: HttpOptions, identity: Identity, request: Request): Promise<Response> {
   const query = new URL(request.url).searchParams;
@@ -23,6 +23,8 @@ export async function serveImage(options: HttpOptions, identity: Identity, reque
       {},
     );
   const images = options.images?.();
+  // Without an `id`, return the image's metadata, so that the client can decide whether to download it. `content` is
+  // the content digest.
   if (id === null) {
     const offer = await images?.offer(name);
     if (offer === undefined) return pathNotFound();

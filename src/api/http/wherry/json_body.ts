@@ -8,7 +8,7 @@ type Issues = readonly z.core.$ZodIssue[];
 /** A route's body size limit, and how it reports an invalid body. */
 export interface JsonBodyOptions {
   readonly maxBytes: number;
-  /** The details of the Status for a body that is not JSON. */
+  /** The `details` field of the Status that is returned if the body is not JSON. */
   readonly details?: StatusDetails;
   /** Creates the error for a body that does not match the schema. */
   createError(issues: Issues): Error;

@@ -89,6 +89,7 @@ export function addWherryRoutes(
     [timeSeriesPath, legacyTimeSeriesPath],
     authenticated(({ env }, identity) => serveTimeSeries(options, identity, env.url)),
   );
+  // A "closed route" is an Ingress that responds with 503 because its access control cannot be enforced.
   app.get(
     closedRoutesPath,
     authenticated((_, identity) => serveClosedRoutes(options, identity)),

@@ -7,8 +7,8 @@ import { serveClosedRoutes, serveForecast, serveTimeSeries } from "./stats_route
 const identity = { name: "ada", groups: [] };
 
 /**
- * Builds handler options for a user who can list only what `permissions` names. Each entry is RESOURCE/NAMESPACE, such
- * as "secrets/shop", or "nodes/" for cluster-wide.
+ * Builds handler options for a user with the given list permissions. Each permission is RESOURCE/NAMESPACE, such as
+ * "secrets/shop". An empty namespace, as in "nodes/", means cluster-wide.
  */
 function options(...permissions: readonly string[]): HttpOptions {
   const authorizer: Pick<Authorizer, "decide"> = {
@@ -20,6 +20,7 @@ function options(...permissions: readonly string[]): HttpOptions {
     }),
   };
   const stats = {
+    // The real forecast predicts problems such as certificate expiry. This fake returns the visible namespaces.
     forecast: async (isVisible: (namespace: string) => boolean) => ["shop", "bank"].filter(isVisible),
     timeSeries: async (query: unknown) => query,
     closedRoutes: async (check: ReadCheck) => {

@@ -25,6 +25,8 @@ export async function serveVolumeOperation(
   const isServer = identity.groups.includes("system:wherry:servers");
   if (!isServer)
     authorize(authorizer, { identity, verb: "create", group: "wherry", resource: "volumeoperations", name: operation });
+  // The access level is "servers" or the less privileged "admins". A server that forwards a request sends the original
+  // client's level in a header, which can only lower the level.
   const forwardedAccess = request.headers.get(forwardedAccessHeader);
   const access = isServer && (forwardedAccess === null || forwardedAccess === "servers") ? "servers" : "admins";
   const body = parseOperationBody(await readBody(request, maxBodyBytes));
@@ -32,7 +34,7 @@ export async function serveVolumeOperation(
   return operationResponse(request.signal, (signal) => volumes({ ...call, signal }));
 }
 
-/** Starts an operation, and aborts it when the client stops reading the response. */
+/** Starts an operation and streams its output. The operation is aborted if the client disconnects. */
 export async function operationResponse(
   clientSignal: AbortSignal,
   open: (signal: AbortSignal) => Promise<AsyncIterable<Uint8Array>>,
@@ -41,7 +43,8 @@ export async function operationResponse(
   try {
     const chunks = await open(controller.signal);
     const source = chunks[Symbol.asyncIterator]();
-    // If the node fails, the response ends without its final message, and the client reports a truncated stream.
+    // If the operation fails midway, just end the response. The client notices that the operation's final message is
+    // missing, and reports a truncated stream.
     const stream = pullStream({
       source,
       encode: (chunk: Uint8Array) => chunk,

@@ -11,8 +11,8 @@ import type { Fields } from "../object.ts";
 
 const timeoutSeconds = 30;
 /**
- * The maximum number of JSON characters per request. It is well below the size limit for responses, because a webhook's
- * response may be larger than the request.
+ * The maximum number of JSON characters per request. Converted objects may be larger than the originals, so this limit
+ * leaves a wide margin below the response size limit.
  */
 const maxBatchCharacters = 1 << 20;
 

@@ -33,7 +33,7 @@ async function clusterWith(body: Fields, httpClient?: HttpClient): Promise<TestC
   return cluster;
 }
 
-/** Gets or creates the boat "ark" in the given version. */
+/** Gets or creates the test's custom resource, a Boat named "ark", through the given API version. */
 async function callVersion(
   cluster: TestCluster,
   version: string,
@@ -121,7 +121,10 @@ describe("a conversion webhook", () => {
     webhook: { clientConfig: { url: "https://hook.example/convert" }, conversionReviewVersions: ["v1"] },
   };
 
-  /** A webhook that joins and splits addresses. `corrupt` modifies its response. */
+  /**
+   * A fake webhook that converts between v1's `host` and `port` and v2's `address`. `corrupt` modifies the webhook's
+   * response.
+   */
   function webhook(corrupt: (response: Fields) => Fields = (response) => response) {
     const reviews: Fields[] = [];
     const fetch: HttpClient["fetch"] = async (_, init) => {

@@ -61,8 +61,9 @@ export class Definitions {
   }
 
   /**
-   * Reloads the CRDs. Resolves when the kinds are at least as new as the store was at the time of the call. Calls that
-   * arrive during a read share the next read. Throws StoreError if the store is unavailable.
+   * Reloads the CRDs. When this resolves, the kinds reflect every CRD change that was stored before the call. If a
+   * reload is already running, one more is queued, and all waiting callers share it. Throws StoreError if the store is
+   * unavailable.
    */
   refresh(): Promise<void> {
     if (this.#currentRead === undefined) return this.#read();
@@ -192,8 +193,8 @@ function trackDefinition(
   // Safe cast: objects under this prefix were checked against the CustomResourceDefinition schema when they were
   // written.
   const definition = object as unknown as Observed<CustomResourceDefinition>;
-  // Replacing a kind in the registry ends all watches on it. So reuse the existing kinds if the change to the CRD does
-  // not affect what is served.
+  // Reuse the existing kinds unless the CRD's change affects what is served, because replacing a kind in the registry
+  // ends all watches on that kind.
   const kinds = previous && servesSameKinds(previous.definition, definition) ? previous.kinds : undefined;
   return { revision, definition, ...(kinds ? { kinds } : {}) };
 }

@@ -28,6 +28,7 @@ export async function additionalRanges(store: Store, storage: ObjectStorage): Pr
     if (entry === undefined) continue;
     const { metadata, spec, status } = checkMessage(ServiceCIDR, entry.object).object;
     const isReady = !status?.conditions?.some(({ type, status }) => type === "Ready" && status === "False");
+    // The ServiceCIDR "kubernetes" is --service-cidr itself, so it is not an additional range.
     if (metadata?.name === "kubernetes" || metadata?.deletionTimestamp !== undefined || !isReady) continue;
     for (const cidr of spec?.cidrs ?? []) {
       const [address = "", length] = cidr.split("/");

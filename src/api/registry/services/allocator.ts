@@ -19,15 +19,15 @@ import { additionalRanges } from "./additional_ranges.ts";
 import { dynamicBand, type NumberRange, serviceAddresses } from "./address_range.ts";
 
 /**
- * The key prefix for allocated addresses. In this file, a "claim" is the store key that reserves one address or node
- * port. An address's claim is its IPAddress object, so Services and any other users of the address compete for the same
- * key.
+ * The key prefix of IPAddress objects. In this file, a "claim" is a store key that reserves one IP address or node
+ * port. For an IP address, the claim is the key of its IPAddress object. A Service therefore cannot take an address
+ * that already has an IPAddress object.
  */
 const addressPrefix = collectionPrefix({ group: ipAddressKind.group, plural: ipAddressKind.plural });
 const portPrefix = "/claims/nodeports/";
 /**
- * The format version of a node port claim's value. In version 1, the value is the Service's namespace and name, to help
- * with debugging.
+ * The format version, which is the first byte of the value stored under a node port claim. The rest of the value is the
+ * Service's namespace and name, for debugging.
  */
 const claimVersion = 1;
 const randomAttempts = 16;

@@ -9,9 +9,10 @@ import type { ObjectStorage } from "../storage/object_storage.ts";
 const emptyPlan: AllocationPlan = { compare: [], extraOperations: [] };
 
 /**
- * Prevents the deletion of an IPAddress while a Service uses the address, because that object is what reserves the
- * address (see DESIGN.md). Kubernetes allows the deletion and re-creates the object, but another Service could take the
- * address in the meantime.
+ * Prevents the deletion of an IPAddress object that belongs to an existing Service, because that object reserves the
+ * ClusterIP (see DESIGN.md). Kubernetes instead allows the deletion and re-creates the object, but another Service
+ * could take the IP in between. This class allocates nothing: it implements ValueAllocator only to be called on
+ * deletions.
  */
 export class IpAddressGuard implements ValueAllocator {
   readonly #storage: ObjectStorage;

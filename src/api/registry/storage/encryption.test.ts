@@ -31,6 +31,7 @@ test("reencrypt encrypts plaintext Secrets once, and leaves other kinds unchange
   await plaintextCluster.create("configmaps", { metadata: { name: "old" }, data: { word: "sesame" } });
   const cipher = new ValueCipher(new CountingRandom(), [firstKey], [prefix]);
   const cluster = new TestCluster({ store, cipher });
+  // The first byte of a stored value is its format version: 1 for plaintext, and 2 for an encrypted value.
   const formatVersionOf = async (key: string) => (await store.range({ key: keyBytes(key) })).kvs[0]?.value[0];
   expect(await formatVersionOf(`${prefix}default/old`)).toBe(1);
   expect(valueAt(await cluster.get("secrets", "old"), "data.word")).toBe(btoa("sesame"));

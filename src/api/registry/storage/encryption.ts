@@ -1,6 +1,6 @@
 /**
  * Envelope encryption of stored values. Each server process generates a data key and encrypts ("wraps") it with the
- * cluster key. The wrapped data key is stored in front of every value that it encrypts. The cluster key is therefore
+ * cluster key. Every encrypted value is stored together with its wrapped data key. The cluster key is therefore
  * enough to decrypt any value, and the servers need no other shared state.
  *
  * Format: version byte (2), cluster key ID (4 bytes), wrapped data key (60 bytes), value (AES-256-GCM). The object's
@@ -18,7 +18,7 @@ const keyIdBytes = 4;
 const wrappedBytes = nonceBytes + keyBytes + tagBytes;
 const headerBytes = 1 + keyIdBytes;
 /**
- * How many values are encrypted with one data key before it is replaced. This is well below 2^32, the safe limit for
+ * A data key is replaced after it has encrypted this many values. This is well below 2^32, the safe limit for
  * random 96-bit nonces (NIST SP 800-38D, 8.3).
  */
 const valuesPerKey = 2 ** 28;

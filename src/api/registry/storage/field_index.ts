@@ -5,8 +5,8 @@ import { collectionPrefix, keyBytes } from "./keys.ts";
 import type { Entry, ObjectStorage, Page } from "./object_storage.ts";
 
 /**
- * The fields that can be indexed, by "PLURAL.GROUP". Nodes and `kubectl describe` select by them frequently. If a
- * selector constrains several of them, the first listed field is used.
+ * The fields that can be indexed, keyed by "PLURAL.GROUP". Kubelets and `kubectl describe` often use these fields in
+ * selectors. If a selector uses several of these fields, the first one listed here is used.
  */
 const indexedFields: Readonly<Record<string, readonly string[]>> = {
   "pods.": ["spec.nodeName"],
@@ -31,9 +31,9 @@ export function indexedTermOf(
 
 /**
  * Indexes large collections by a field, so that a node's pods or an object's events can be listed without a scan. An
- * index is created after a list has scanned many objects. It is updated from the WatchHub's events, and dropped when
- * that subscription ends. It shares its objects with the storage cache, and its results are as fresh as a read from the
- * store.
+ * index is created after a list request has scanned many objects. A watch keeps the index up to date, and the index is
+ * dropped if that watch ends. Indexed objects are shared with the storage cache. Lookups are as fresh as a read from
+ * the store.
  */
 export class FieldIndexes {
   readonly #storage: ObjectStorage;
@@ -49,13 +49,17 @@ export class FieldIndexes {
   async find(kind: AnyKind, { field, value }: IndexedTerm): Promise<Pick<Page, "entries" | "revision"> | undefined> {
     const prefix = collectionPrefix(kind);
     if (!this.#indexes.has(prefix + field)) return undefined;
-    // The result must include every write that was acknowledged before this call.
+    // Read the store's current revision and wait for the index to reach it, so that the result includes every write
+    // that was acknowledged before this call.
     const { revision } = await this.#storage.store.range({ key: keyBytes(prefix), countOnly: true });
     await this.#hub.waitForRevision(revision);
     return this.#indexes.get(prefix + field)?.find(value);
   }
 
-  /** Called after a list without an index has scanned `scanned` objects. Creates the index if it is worthwhile. */
+  /**
+   * Called after a list request had to scan objects because there was no index. Creates the index if `scannedCount` is
+   * large enough.
+   */
   async recordScan(kind: AnyKind, { field }: IndexedTerm, scanned: number): Promise<void> {
     const prefix = collectionPrefix(kind);
     const getter = kind.selectableFields?.[field];

@@ -21,8 +21,10 @@ interface Renewal {
 
 /**
  * Keeps node Lease renewals in memory instead of writing each one to the store (see DESIGN.md for the consequences). An
- * in-memory renewal is the stored Lease with a newer spec.renewTime and the same resourceVersion. This server cannot
- * see the renewals in another server's memory. So it reports the Lease of each connected server's node as just renewed.
+ * in-memory renewal is the stored Lease with a newer spec.renewTime and the same resourceVersion.
+ *
+ * Each server is also a node, and keeps that node's renewals in its own memory, where other servers cannot see them. So
+ * while another server is connected, its node's Lease is reported as renewed just now.
  */
 export class LeaseRenewals {
   readonly #clock: Clock;
@@ -30,7 +32,7 @@ export class LeaseRenewals {
 
   readonly #isReachable: (nodeName: string) => boolean;
 
-  /** `isReachable` returns whether the node is another server that is connected to this server. */
+  /** `isConnectedServer` returns true if the named node is another server that is currently connected. */
   constructor(clock: Clock, isReachable: (nodeName: string) => boolean = () => false) {
     this.#clock = clock;
     this.#isReachable = isReachable;
@@ -47,21 +49,25 @@ export class LeaseRenewals {
     return { ...entry, object: deepFreeze({ ...entry.object, spec: { ...(isRecord(spec) ? spec : {}), renewTime } }) };
   }
 
-  /** Applies `withRenewal` to entries of one resource. Skips the loop unless the entries are Leases. */
+  /**
+   * Applies `withRenewal` to each entry if the entries are Leases. All entries must be of the same resource, because
+   * only the first is checked.
+   */
   withRenewals(entries: readonly Entry[]): readonly Entry[] {
     return entries[0]?.key.startsWith(leasePrefix) ? entries.map((entry) => this.withRenewal(entry)) : entries;
   }
 
   /**
-   * If `desired` differs from `stored` only in renewTime, keeps it in memory and returns its entry. Returns undefined
-   * if `desired` must be written to the store instead.
+   * If `desired` differs from `stored` only in renewTime, keeps `desired` in memory and returns its entry. Returns
+   * undefined if `desired` must be written to the store instead.
    */
   renewInMemory(stored: Entry, desired: StoredObject): Entry | undefined {
     if (!stored.key.startsWith(nodeLeasePrefix)) return undefined;
     if (!equalJson(withoutRenewTime(stored.object), withoutRenewTime(desired))) return undefined;
     const now = this.#clock.monotonicMs();
     const renewal = this.#renewals.get(stored.key);
-    // The stored Lease may be old when a server starts, so the first renewal is always persisted.
+    // Persist the first renewal after this server starts, because the stored Lease may be old. Also persist if the
+    // stored Lease has changed, or if `persistEveryMs` has passed.
     if (
       renewal === undefined ||
       renewal.modRevision !== stored.modRevision ||

@@ -33,6 +33,7 @@ export class MemoryStore implements Store {
   compactRevision = 0;
   /** The number of transactions that changed something. */
   writes = 0;
+  /** The TTL of each lease in seconds, by lease ID. */
   readonly leases = new Map<bigint, number>();
   readonly #versions = new Map<string, Version[]>();
   readonly #watches = new Set<{ request: WatchRequest; listener: WatchListener }>();

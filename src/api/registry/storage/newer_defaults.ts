@@ -1,8 +1,9 @@
 /**
- * Handles the default values of fields that older Wherry releases do not have. These defaults are omitted when an
- * object is stored, and added when it is read. If they were stored, an older server would reject `kubectl apply` of the
- * object because of an unknown field, during a rolling upgrade or after a rollback. Objects that an older release wrote
- * also get the defaults on read.
+ * Handles the default values of fields that older Wherry releases do not know. These defaults are removed when an
+ * object is stored, and added back when it is read, even if an older release wrote the object.
+ *
+ * Storing the defaults would break rolling upgrades and rollbacks: an older server would see an unknown field, and
+ * reject `kubectl apply` of the object.
  */
 import { isZero } from "../../../kinds/machinery/omitted_zeroes.ts";
 import { isRecord } from "../../../lib/record.ts";

@@ -24,7 +24,7 @@ export interface Entry {
   readonly size: number;
   /**
    * True if the object is not stored in the current storage version. The next update then rewrites the object, even if
-   * it changes nothing.
+   * the update changes nothing.
    */
   readonly hasOldStorageVersion?: boolean;
 }
@@ -81,7 +81,10 @@ const maxCachedObjects = 20_000;
 const evictionBatchSize = 200;
 /** Objects per page. Decoding an uncached object takes 20 to 30 µs. */
 const objectsPerPage = 250;
-/** How long a list may spend decoding before it yields to the event loop and waits behind other long lists. */
+/**
+ * How long a list request may spend decoding before it yields to the event loop. It then queues behind other large list
+ * requests.
+ */
 const timeSliceMs = 5;
 
 /**
@@ -92,7 +95,10 @@ export class ObjectStorage {
   readonly store: Store;
   readonly #clock: Clock;
   readonly #cipher: ValueCipher | undefined;
-  /** The newest decoded revision of each key, indexed by `storeName`, in insertion order. */
+  /**
+   * The newest decoded revision of each object, in insertion order. The map key is `storeName(key)`, the store's
+   * internal string form of the object's key.
+   */
   readonly #cache: Map<string, Entry>;
   readonly #term: number | undefined;
   readonly #throttle: WorkThrottle;
@@ -138,8 +144,8 @@ export class ObjectStorage {
 
   /**
    * Lists the objects under `prefix`, starting at the key `from`, at `revision` (0 for the newest). Throws
-   * StoredValueError if a value cannot be decoded. If `onUnreadable` is given, it is called instead, and the value is
-   * skipped.
+   * StoredValueError if a value cannot be decoded. If `onUnreadable` is given, the error is passed to that callback
+   * instead, and the value is skipped.
    */
   async list(
     prefix: string,
@@ -187,7 +193,7 @@ export class ObjectStorage {
         return [];
       }
     };
-    // Only decoding time counts, so a list of cached objects does not have to yield.
+    // Count only decoding time towards the time slice, so that listing cached objects rarely yields.
     let spentMs = 0;
     for (let at = 0; at < kvs.length; at += objectsPerPage) {
       if (spentMs >= timeSliceMs) {
@@ -282,8 +288,8 @@ export class ObjectStorage {
   }
 
   /**
-   * Re-encrypts one value, and resolves to whether it was rewritten. If the comparison fails, a concurrent write has
-   * already encrypted the value with the newest key.
+   * Re-encrypts one value, and resolves to whether it was rewritten. A conflict with a concurrent write needs no retry,
+   * because that write has already used the newest encryption key.
    */
   async #reencryptValue({ key, value, modRevision, lease }: KeyValue): Promise<boolean> {
     const name = keyText(key);
@@ -314,7 +320,7 @@ export class ObjectStorage {
   /** Caches an object that was just written, so that it does not have to be decoded. */
   #cacheWritten(key: string, written: ApiObject, modRevision: number, size: number): Entry {
     written.metadata.resourceVersion = String(modRevision);
-    // Safe cast: the identity fields, which a StoredObject adds to an ApiObject, were set before the write.
+    // Safe cast: the metadata that a StoredObject requires, such as name and uid, was set before the write.
     const entry: Entry = { key, object: deepFreeze(written as StoredObject), modRevision, size };
     this.#addToCache(entry);
     return entry;
@@ -323,7 +329,8 @@ export class ObjectStorage {
   #addToCache(entry: Entry): void {
     const name = storeName(entry.key);
     const cached = this.#cache.get(name);
-    // An old revision, from a list at a revision or from watch history, must not replace a newer one.
+    // Do not replace a cached revision with an older one. Older revisions come from watch history, or from listing at a
+    // past revision.
     if (cached && cached.modRevision > entry.modRevision) return;
     this.#cache.delete(name);
     this.#cache.set(name, entry);

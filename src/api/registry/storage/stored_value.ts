@@ -19,6 +19,7 @@ export class StoredValueError extends Error {
 export function encodeStored(object: ApiObject): Uint8Array {
   const isNew = object.metadata.resourceVersion === undefined;
   const stored = isNew ? object : { ...object, metadata: { ...object.metadata, resourceVersion: undefined } };
+  // Omit the defaults of fields that older Wherry releases do not know. `decodeStored` adds them back.
   return encoder.encode(String.fromCharCode(formatVersion) + stringifyJson(withoutNewerDefaults(stored)));
 }
 
@@ -41,6 +42,6 @@ export function decodeStored(key: string, value: Uint8Array, modRevision: number
     throw new StoredValueError(`Cannot read ${key}: the stored value is not an object with metadata`);
   object.metadata.resourceVersion = String(modRevision);
   addNewerDefaults(object);
-  // Safe cast: encodeStored wrote this object after its identity fields were set and its types were checked.
+  // Safe cast: the object's types were checked, and its name and uid were set, before `encodeStored` wrote it.
   return deepFreeze(object as unknown as StoredObject);
 }

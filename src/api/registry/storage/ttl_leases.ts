@@ -31,14 +31,18 @@ export class TtlLeases {
     const granted = this.#store.leaseGrant(timeToLiveSeconds + bucketSeconds);
     const bucket: Bucket = { endsAtMs: now + bucketSeconds * 1000, lease: granted.then(({ id }) => id) };
     this.#bucketsByTtl.set(timeToLiveSeconds, bucket);
-    // Current callers receive the error, and the next call requests a new lease.
+    // If the grant fails, drop the bucket so that the next call requests a new lease. Callers that are already waiting
+    // get the error.
     bucket.lease.catch(() => {
       if (this.#bucketsByTtl.get(timeToLiveSeconds) === bucket) this.#bucketsByTtl.delete(timeToLiveSeconds);
     });
     return bucket.lease;
   }
 
-  /** Drops a lease that was revoked or that expired after a clock jump, so that the next call requests a new one. */
+  /**
+   * Forgets a lease that no longer exists, so that the next `lease` call requests a new one. A lease can disappear
+   * early if it is revoked or if the clock jumps.
+   */
   async invalidate(timeToLiveSeconds: number, lease: bigint): Promise<void> {
     const current = this.#bucketsByTtl.get(timeToLiveSeconds);
     if (current && (await current.lease) === lease && this.#bucketsByTtl.get(timeToLiveSeconds) === current)

@@ -3,8 +3,8 @@ import { isRecord } from "../../../lib/record.ts";
 import { type ApiObject, draftOf, type Fields, type StoredObject } from "../object.ts";
 
 /**
- * Builds the object to store from the stored object and the one that the client sent, keeping only the permitted
- * changes.
+ * Applies a subresource's permitted changes. `old` is the stored object, and `desired` is the object that the client
+ * sent. Returns the object to store.
  */
 type UpdateFilter = (old: StoredObject, desired: ApiObject) => ApiObject;
 

@@ -110,7 +110,7 @@ describe("a certificate signing request", () => {
     expect((await rejectionOf(create(spec.signerName))).message).toBe(
       'certificatesigningrequests.certificates.k8s.io "eve" is forbidden: use of kubernetes.io/kube-apiserver-client signer with system:masters group is not allowed',
     );
-    // This API server does not trust certificates from other signers.
+    // The same request is allowed for another signer, because the API server does not trust that signer's certificates.
     await create("example.com/web");
   });
 });

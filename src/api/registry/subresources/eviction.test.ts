@@ -4,7 +4,10 @@ import { rejectionOf, TestCluster, valueAt } from "../cluster.test_support.ts";
 const merge = "application/merge-patch+json";
 const ready = (status: string) => [{ type: "Ready", status }];
 
-/** Creates the running and ready pods "a" and "b", and a PodDisruptionBudget for both with an up-to-date status. */
+/**
+ * Creates the running and ready pods "a" and "b", and a PodDisruptionBudget named "guard" that selects both. The
+ * budget's status is up to date.
+ */
 async function clusterWithBudget(status: object = {}, spec: object = {}) {
   const cluster = await TestCluster.started();
   for (const name of ["a", "b"]) {

@@ -70,7 +70,8 @@ export async function evictPod(registry: Registry, scope: RequestScope, request:
         deleteRequest.resourceVersion === undefined &&
         attempt < maxAttempts;
       if (!shouldRetry) throw error;
-      // Do not retry if the pod was replaced by another pod with the same name.
+      // Recheck the client's preconditions before retrying. A UID precondition throws here if another pod with the same
+      // name has replaced the original.
       checkPreconditions(await getObject(registry, scope, name, {}), deleteRequest);
     }
   }

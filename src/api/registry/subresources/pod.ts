@@ -15,7 +15,7 @@ import { copyPreconditions, updateObject } from "../verbs/update.ts";
 
 const bindingResource = { group: "", plural: "pods/binding" };
 
-/** Handles POST pods/NAME/binding and the older POST bindings, which assign an unscheduled pod to a node. */
+/** Assigns an unscheduled pod to a node. Handles POST to `pods/NAME/binding` and to the older `bindings` resource. */
 export async function bindPod(registry: Registry, scope: RequestScope, request: CoreRequest): Promise<CoreResponse> {
   const options = writeOptions(request.query, "CreateOptions", request.userAgent);
   const { object: binding } = checkObject(bindingKind, request.body);
@@ -29,6 +29,7 @@ export async function bindPod(registry: Registry, scope: RequestScope, request: 
     name,
     subresource: "binding",
     dryRun: options.dryRun,
+    // "exact" stores the result of `desiredFrom` as it is, so both spec and status can change.
     part: "exact",
     skipsAdmission: true,
     warnings: [],
@@ -78,13 +79,13 @@ function bindToNode(
 
 /**
  * Builds the pod for an update of pods/NAME/ephemeralcontainers. Only spec.ephemeralContainers is copied from
- * `desired`. The Pod kind's validation checks it later.
+ * `desired`. The Pod kind's validation checks that field later.
  */
 export function withEphemeralContainers(old: StoredObject, desired: ApiObject): ApiObject {
   const draft = draftOf(old);
   const ephemeralContainers = parsePod(desired).spec?.ephemeralContainers ?? [];
   const spec = isRecord(draft.spec) ? draft.spec : {};
-  // An empty list and an absent list are the same, so an update without containers must not change the pod.
+  // If the pod has no list of ephemeral containers, do not add an empty list, because that would count as a change.
   if (ephemeralContainers.length > 0 || spec.ephemeralContainers !== undefined)
     draft.spec = { ...spec, ephemeralContainers };
   copyPreconditions(draft, desired);

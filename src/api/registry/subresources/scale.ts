@@ -9,8 +9,8 @@ import { type AdmissionView, copyPreconditions } from "../verbs/update.ts";
 type ScaleAccess = NonNullable<AnyKind["scale"]>;
 
 /**
- * The metadata fields that are kept from a Scale in a server-side apply, because they identify the object or are
- * validated. All other metadata is ignored.
+ * The only metadata fields that are kept when a Scale is sent by server-side apply. They are needed to identify the
+ * object and to validate the request.
  */
 const keptMetadataFields: ReadonlySet<string> = new Set([
   "name",
@@ -32,7 +32,10 @@ export function scaleOf(access: ScaleAccess, object: StoredObject): StoredObject
   });
 }
 
-/** Converts an apply configuration for a Scale to one for the parent object, with the replicas and preconditions. */
+/**
+ * Converts a Scale's apply configuration to an apply configuration for the parent object, such as a Deployment. Only
+ * the replicas and `keptMetadataFields` are copied.
+ */
 export function scaleConfiguration(kind: AnyKind, access: ScaleAccess, body: unknown): ApiObject {
   const { apiVersion, kind: bodyKind, metadata, spec } = isRecord(body) ? body : {};
   if (apiVersion !== "autoscaling/v1" || bodyKind !== "Scale")
@@ -96,8 +99,8 @@ export function applyScale(access: ScaleAccess, old: StoredObject, body: unknown
 }
 
 /**
- * Presents the parent object to admission plugins as a Scale (`toView`), and copies their change of the replicas back
- * to the parent (`applyMutations`).
+ * Lets admission plugins see the parent object as a Scale. If a plugin changes the Scale's replicas, the change is
+ * copied back to the parent.
  */
 export function scaleView(access: ScaleAccess): AdmissionView {
   return {

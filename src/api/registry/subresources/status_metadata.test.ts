@@ -67,6 +67,7 @@ const cases: readonly (readonly [plural: string, stored: string, owned: string, 
   ["boats", "", "lafo", {}],
 ];
 
+/** Every field contains the marker "probe", so that the test can see which fields were stored. */
 const probeMetadata = {
   labels: { probe: "1" },
   annotations: { probe: "1" },

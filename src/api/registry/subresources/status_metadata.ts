@@ -21,8 +21,8 @@ const changesNone: StatusMetadataRule = { resetFields: writableMetadata, unowned
 const changesNoneButOwns: StatusMetadataRule = { resetFields: writableMetadata, unownedFields: [] };
 
 /**
- * The kinds with special rules, by "PLURAL.GROUP". For every other built-in kind, a status write can change all four
- * fields.
+ * The kinds with special rules, by "PLURAL.GROUP". For every other built-in kind, a status write can change every field
+ * in `writableMetadata`.
  */
 const exceptions: ReadonlyMap<string, StatusMetadataRule> = new Map([
   ["pods.", { resetFields: ["ownerReferences"], unownedFields: ["ownerReferences"] }],

@@ -274,6 +274,7 @@ describe("pods", () => {
     expect(valueAt(await cluster.get("pods", "web"), "spec.terminationGracePeriodSeconds")).toBe(maxInt64);
     await cluster.create("pods", bind("n1"), { name: "web", subresource: "binding" });
     const deleted = await cluster.delete("pods", "web");
+    // The timestamp is capped at a date in the 22nd century instead of overflowing.
     expect(valueAt(deleted, "metadata.deletionTimestamp")).toStartWith("21");
     const afterShorterGrace = await cluster.delete("pods", "web", { gracePeriodSeconds: 10 });
     expect(valueAt(afterShorterGrace, "metadata.deletionGracePeriodSeconds")).toBe(10);
@@ -325,7 +326,8 @@ describe("pods", () => {
       );
     const rejectionMessage = async (...containers: object[]) => (await rejectionOf(set(...containers))).message;
     expect(valueAt(await set(debug), "metadata.generation")).toBe(2);
-    // The stored container has defaults. Sending it again without them is not a change.
+    // The server added default values to the stored container. Resending the container without those values does not
+    // count as a change.
     expect(valueAt(await set(debug), "metadata.generation")).toBe(2);
 
     const forbidden = 'spec.ephemeralContainers: Forbidden: existing ephemeral containers "debug"';

@@ -11,8 +11,9 @@ import type { ApiObject } from "../object.ts";
 import type { Registry, RequestScope } from "../registry.ts";
 
 /**
- * Runs admission for a subresource body that has a separate kind, such as a Binding, an Eviction or PodExecOptions.
- * Returns the mutated body and appends to `warnings`. Throws StatusError if the request is denied.
+ * Runs admission for a subresource request whose body has a different kind from the parent resource, such as a Binding,
+ * an Eviction or PodExecOptions. Returns the mutated body and appends to `warnings`. Throws StatusError if the request
+ * is denied.
  */
 export async function admitSubresource(
   registry: Registry,

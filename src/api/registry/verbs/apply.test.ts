@@ -151,7 +151,7 @@ describe("apply", () => {
     });
     const forced = await apply(cluster, "deployments", deployment({ replicas: 2 }), "two", { force: "true" });
     expect(valueAt(forced.object, "spec.replicas")).toBe(2);
-    // "one" no longer owns the field, so omitting it does not remove it.
+    // The manager "one" no longer owns spec.replicas, so the field stays when "one" omits it.
     const afterOmission = await apply(cluster, "deployments", deployment(), "one");
     expect(valueAt(afterOmission.object, "spec.replicas")).toBe(2);
   });
@@ -347,7 +347,7 @@ describe("apply", () => {
         "spec.replicas",
       ),
     ).toBe(5);
-    // kubectl omits the replicas, which another manager now owns, so they are kept.
+    // "hpa" now owns spec.replicas, so the value stays when kubectl applies a configuration without it.
     expect(valueAt((await apply(cluster, "deployments", deployment())).object, "spec.replicas")).toBe(5);
   });
 

@@ -30,10 +30,11 @@ import { yamlDuplicateKeyError } from "./strict_decoding.ts";
 import { type AdmissionView, updateObject } from "./update.ts";
 
 interface ApplyScope {
-  /** The part of the object that the request can change. */
+  /** The part of the object that the request can change. "main" is everything except the status. */
   readonly part: "main" | "status";
   /** Discards the changes that the subresource does not allow. */
   readonly restrict?: ((old: StoredObject, desired: ApiObject) => ApiObject) | undefined;
+  /** Set if admission must see a different kind of object, such as a Scale. */
   readonly view?: AdmissionView;
 }
 
@@ -70,6 +71,7 @@ export async function applyConfiguration(
         dryRun: options.dryRun,
         options,
         part,
+        // "precomputed" tells updateObject to keep the managedFields that the apply has computed.
         manager: "precomputed",
         ...(view ? { view } : {}),
         warnings,
@@ -106,6 +108,7 @@ export async function applyConfiguration(
       const body = checkBody(kind, copyJson(object), "Ignore", [], []);
       body.metadata.name = name;
       body.metadata.managedFields = writeEntries(managerEntries);
+      // `true` keeps the managedFields that were set above.
       return { object: await createObject(registry, scope, body, options, warnings, true), created: true };
     } catch (error) {
       // Another request created the object concurrently, so retry as an update.
@@ -115,8 +118,9 @@ export async function applyConfiguration(
 }
 
 /**
- * Returns the managedFields of `applied`, without the applier's ownership of the changes that the subresource
- * discarded. `desired` is the object after those changes were discarded.
+ * Computes the managedFields for an apply to a subresource. `applied` is the object with all requested changes, and
+ * `desired` has only the changes that the subresource allows. The applier does not own the fields in which the two
+ * differ.
  */
 function managedFieldsWithoutDiscarded(kind: AnyKind, applier: Manager, applied: ApiObject, desired: ApiObject) {
   const { changed, removed } = changesOf(kind.schema, applied, desired);
@@ -211,7 +215,7 @@ async function applyToStored(kind: AnyKind, applyRequest: ObjectApplyRequest, ol
   const { applier, config, ignoredFields, time } = applyRequest;
   let managerEntries: readonly ManagerEntry[] = readEntries(entriesOf(old)) ?? [];
   if (managerEntries.length === 0) {
-    // No managers are recorded, so a placeholder manager owns the existing fields.
+    // No managers are recorded, so assign the existing fields to a placeholder manager.
     const placeholderManager: Manager = { ...applier, manager: "before-first-apply", operation: "Update" };
     managerEntries = ownedByCreator(kind, old, placeholderManager, ignoredFields, time);
   }
@@ -222,7 +226,7 @@ async function applyToStored(kind: AnyKind, applyRequest: ObjectApplyRequest, ol
     result = await apply(kind, applyRequest, live, managerEntries);
   } catch (error) {
     if (!(error instanceof ApplyConflict)) throw error;
-    // Fields from kubectl's client-side apply do not conflict with kubectl's server-side apply.
+    // If the applier is kubectl, ignore conflicts on fields that an earlier client-side `kubectl apply` set.
     const conflicts =
       applier.manager === "kubectl" ? conflictsNotInLastApplied(kind, live, error.conflicts) : error.conflicts;
     if (conflicts.length > 0) throw conflictStatus(conflicts);

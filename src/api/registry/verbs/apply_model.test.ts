@@ -94,6 +94,7 @@ test("values and field managers match the model after any sequence of applies an
         expect(ownersIn(object)).toEqual(model.owners);
         if (!accepted) continue;
         cluster.clock.advance(1000);
+        // Repeating the write must change nothing.
         expect((await send()).object).toBe(object);
       }
     }),

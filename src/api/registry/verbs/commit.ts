@@ -15,7 +15,7 @@ export function commitObject(registry: Registry, kind: AnyKind, change: QuotaCha
   return registry.quotas.commit(kind, change, (chargedChange) => commitVersion(registry, kind, chargedChange));
 }
 
-/** Writes the object in its storage version, and converts the outcome back to the version of `kind`. */
+/** Writes the object in its storage version, and converts the result back to the version of `kind`. */
 async function commitVersion(registry: Registry, kind: AnyKind, change: ObjectChange): Promise<CommitResult> {
   if (kind.versions === undefined) return commitStored(registry, kind, change);
   const stored = change.put && (await convertToStorageVersion(kind, change.put));
@@ -24,6 +24,7 @@ async function commitVersion(registry: Registry, kind: AnyKind, change: ObjectCh
   return { ...outcome, currentEntry: outcome.currentEntry && (await convertEntry(kind, outcome.currentEntry)) };
 }
 
+/** Writes the change. If objects of this kind expire, as Events do, the object is attached to a store lease. */
 async function commitStored(registry: Registry, kind: AnyKind, change: ObjectChange): Promise<CommitResult> {
   const { timeToLiveSeconds } = kind;
   if (timeToLiveSeconds === undefined || change.put === undefined) return registry.storage.commit(change);

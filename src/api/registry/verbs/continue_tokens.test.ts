@@ -28,6 +28,7 @@ test("a continue token expires after five minutes, and the 410 has a token for t
 
   expect(await rejectionOf(page(second.token))).toMatchObject({ code: 410, reason: "Expired" });
   const expiredError = await rejectionOf(page(first.token));
+  // The server advances the revision when it rejects an expired token, so the resumed list has a newer resourceVersion.
   expect(cluster.store.status().revision).toBe(first.version + 1);
 
   const inconsistentToken = String(valueAt(expiredError.toStatus(), "metadata.continue"));

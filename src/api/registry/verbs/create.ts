@@ -32,7 +32,7 @@ export async function createObject(
 ): Promise<StoredObject> {
   const { kind, namespace } = scope;
   const { metadata } = body;
-  // A dry run may have a resourceVersion, because clients send objects that they have read.
+  // A dry run tolerates a resourceVersion, because clients often dry-run an object that they have read from the server.
   if (metadata.resourceVersion !== undefined && metadata.resourceVersion !== "" && !options.dryRun)
     throw new StatusError(500, "", "resourceVersion should not be set on objects to be created");
   resolveNamespace(kind, body, namespace);
@@ -56,8 +56,8 @@ export async function createObject(
 
   const allocator = allocatorFor(registry, kind);
   for (let attempt = 1; ; attempt++) {
-    // If values such as a ClusterIP must be allocated, work on a copy of the body. If a concurrent request takes the
-    // same value, the retry then starts from the unset fields again and picks new values.
+    // The allocator writes values such as a ClusterIP into the object, so give each attempt a fresh copy of the body. A
+    // retry can then pick a new value if a concurrent request took the previous value.
     const object = allocator ? copyJson(body) : body;
     const admission = admissionRequest(scope, {
       kind,
@@ -92,7 +92,8 @@ export async function createObject(
         continue;
       }
       await registry.quotas.check(kind, { key, put: object, old: undefined });
-      // Safe cast: all identity fields are set except the resourceVersion, which a dry run does not have.
+      // Safe cast: the object has all the metadata of a StoredObject except the resourceVersion, which a dry run does
+      // not assign.
       return deepFreeze(object as StoredObject);
     }
     const outcome = await commitObject(registry, kind, {

@@ -54,6 +54,7 @@ describe("create", () => {
     const body = { metadata: { generateName: "web-" } };
     const first = valueAt(await cluster.create("configmaps", body), "metadata.name");
     expect(first).toMatch(/^web-[a-z0-9]{5}$/);
+    // Simulate a concurrent request that takes the generated name first.
     cluster.store.beforeTxn = async (request) => {
       await cluster.store.txn({ compare: [], success: request.success, failure: [] });
     };
@@ -176,6 +177,7 @@ describe("a warning about a pod spec", () => {
     replicationcontrollers: (image) => ({ spec: { template: template(image) } }),
     podtemplates: (image) => ({ template: template(image) }),
     cronjobs: (image) => ({ spec: { schedule: "@daily", jobTemplate: job(image) } }),
+    // A Job's template is immutable, so the second image changes `suspend` instead.
     jobs: (image) => ({ spec: { ...job("a").spec, suspend: image === "b" } }),
     pods: (image) => ({ spec: podSpec(image) }),
   };

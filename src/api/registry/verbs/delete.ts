@@ -33,8 +33,8 @@ export interface DeleteRequest {
 
 export interface DeleteResult {
   /**
-   * If `isRemoved` is true, the object's last state, with the resourceVersion of the deletion. Otherwise the object's
-   * current state, as it waits for its grace period or finalizers.
+   * If `isRemoved` is true, this is the object's last state, with the resourceVersion of the deletion. Otherwise, this
+   * is the terminating object, which is waiting for its grace period or finalizers.
    */
   readonly object: StoredObject;
   readonly isRemoved: boolean;
@@ -68,6 +68,7 @@ export function parseDeleteOptions(body: unknown, query: Query): DeleteRequest {
     );
   if (errors.length > 0) throw invalid({ group: "meta.k8s.io", kind: "DeleteOptions" }, "", errors);
   return {
+    // As in Kubernetes, a negative grace period means one second.
     gracePeriodSeconds: grace === undefined || grace >= 0 ? grace : 1,
     propagationPolicy:
       policy === "Orphan" || policy === "Background" || policy === "Foreground"
@@ -103,8 +104,8 @@ function numberOf(text: string | undefined): number | undefined {
 
 /**
  * Deletes the object, or marks it for deletion if it has a grace period or finalizers. Throws NotFound, Forbidden, or
- * Conflict if a precondition fails. Set `skipsAdmission` to skip admission if the deletion is part of an eviction that
- * was already admitted.
+ * Conflict (for a failed precondition). An eviction sets `skipsAdmission`, because the eviction has already passed
+ * admission.
  */
 export async function deleteObject(
   registry: Registry,
@@ -141,7 +142,7 @@ export async function deleteObject(
     const markedObject = markForDeletion(registry, scope, deleteRequest, old);
     const isRemoved = markedObject === undefined || completesDeletion(kind, markedObject);
     if (!isRemoved && equalJson(markedObject, old)) return { object: old, isRemoved: false };
-    // Safe cast: the identity fields were copied from the stored object.
+    // Safe cast: the UID and the other server-assigned metadata were copied from the stored object.
     const result = markedObject as StoredObject | undefined;
     if (deleteRequest.dryRun) return { object: deepFreeze(result ?? old), isRemoved };
 
@@ -219,7 +220,8 @@ function markForDeletion(
   }
 
   const defaultGrace = kind.gracePeriodSeconds?.(old) ?? 0;
-  // Kinds without graceful deletion, and pods that are not running on a node, ignore the requested grace period.
+  // Ignore the requested grace period if the default is 0. The default is 0 for kinds without graceful deletion, and
+  // for pods that are not running on a node.
   const grace = defaultGrace === 0 ? 0 : Math.min(deleteRequest.gracePeriodSeconds ?? defaultGrace, maxGraceSeconds);
   const currentGraceSeconds =
     metadata.deletionTimestamp !== undefined ? Number(metadata.deletionGracePeriodSeconds ?? 0) : undefined;
@@ -242,8 +244,9 @@ function markForDeletion(
 }
 
 /**
- * Sets the garbage collector's finalizers from the request's propagation policy. If the request has no policy, existing
- * garbage collector finalizers are kept. If there are none either, the kind's default policy applies.
+ * Sets the "orphan" or "foregroundDeletion" finalizer according to the request's propagation policy. If the request has
+ * no policy, an object that already has one of these finalizers keeps it. Any other object gets the default policy of
+ * its kind.
  */
 function setPropagationFinalizers(
   metadata: ApiObject["metadata"],

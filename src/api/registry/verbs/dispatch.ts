@@ -26,10 +26,12 @@ import { copyPreconditions, type UpdateRequest, updateObject } from "./update.ts
 export function dispatch(registry: Registry, scope: RequestScope, request: CoreRequest): Promise<CoreResponse> {
   const { kind } = scope;
   if (request.verb === "create") {
+    // A procedure handles a create request that stores nothing, such as a TokenReview.
     const procedureKey = `${kind.plural}.${kind.group}${request.subresource === undefined ? "" : `/${request.subresource}`}`;
     const procedure = registry.procedures.get(procedureKey);
     if (procedure) return procedureResponse(procedure(registry, scope, request));
   }
+  // `builtIn` is set for a CRD that ships with Wherry. The validation code of such a CRD is loaded on demand.
   const { builtIn } = kind.custom ?? {};
   const isWrite = request.verb === "create" || request.verb === "update" || request.verb === "patch";
   if (builtIn && isWrite) return builtIn.prepareValidation().then(() => handleResource(registry, scope, request));
@@ -121,8 +123,8 @@ function handleSubresource(call: Call, subresource: string): Promise<CoreRespons
 }
 
 /**
- * Handles a subresource that returns the full object but can change only a part of it. `restrict` discards the changes
- * that the subresource does not allow.
+ * Handles a subresource that returns the full object but can change only a part of it. `part` is "status", "main"
+ * (everything except the status) or "exact" (the result of `discardDisallowedChanges`, stored without validation).
  */
 async function handlePartialUpdate(
   call: Call,

@@ -24,7 +24,8 @@ export function checkBody(
 }
 
 function withMetadata(kind: AnyKind, object: KubeObject): ApiObject {
-  // A shallow copy is enough, because metadata is copied separately and the caller does not use the body afterwards.
+  // Only the top level and the metadata are copied. Other values can be shared with the request body, because the
+  // caller does not use the body afterwards.
   return {
     ...object,
     apiVersion: kind.apiVersion,

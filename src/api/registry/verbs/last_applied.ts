@@ -8,9 +8,8 @@ import type { ManagerEntry } from "../../fields/managers.ts";
 import { type ApiObject, copyJson, type Fields } from "../object.ts";
 
 /**
- * The annotation in which client-side `kubectl apply` records its configuration. To support migrating to `kubectl apply
- * --server-side`, fields that still have the recorded value are treated as kubectl's. They cause no conflict, whichever
- * manager owns them.
+ * The annotation in which client-side `kubectl apply` records its configuration. When a user switches to `kubectl apply
+ * --server-side`, a field that still has the recorded value causes no conflict, even if another manager owns the field.
  */
 export const lastAppliedAnnotation = "kubectl.kubernetes.io/last-applied-configuration";
 /** The maximum total size of an object's annotations, in bytes. */

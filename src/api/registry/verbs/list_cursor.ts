@@ -16,7 +16,7 @@ export interface ListCursor {
   readonly revision: number;
   /** The first key, without the collection's prefix. */
   readonly start: string;
-  /** The minimum revision of the list. */
+  /** The list must be served at this revision or a newer revision (resourceVersionMatch=NotOlderThan). */
   readonly minRevision: number;
   /** True if a stale read is acceptable (resourceVersion=0). */
   readonly allowsStale: boolean;
@@ -31,8 +31,8 @@ export interface ListCursor {
 const tokenLifetimeSeconds = 300;
 
 /**
- * Whether the continue token has expired. The token records its issue time, because compaction cannot be relied on to
- * expire it: an idle store never compacts, to avoid writes.
+ * Whether the continue token has expired. Expiry is based on the token's issue time rather than on compaction, because
+ * an idle store never compacts (to avoid disk writes).
  */
 export function isTokenExpired({ issuedAt }: ListCursor, nowMs: number): boolean {
   return issuedAt !== undefined && Math.floor(nowMs / 1000) - issuedAt > tokenLifetimeSeconds;

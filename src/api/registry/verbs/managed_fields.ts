@@ -19,7 +19,7 @@ import type { Registry } from "../registry.ts";
 import { statusMetadataRule } from "../subresources/status_metadata.ts";
 import { convertToVersion } from "../versions.ts";
 
-/** The writer, as recorded in metadata.managedFields. */
+/** The client that makes a write, as metadata.managedFields identifies it. */
 export interface FieldManager {
   readonly name: string;
   readonly subresource: string | undefined;
@@ -29,6 +29,7 @@ type Entries = ApiObject["metadata"]["managedFields"];
 
 export const statusField: FieldSet = setOf("f:status");
 
+/** Returns access to the schemas and conversions of all API versions of the kind. */
 export function versionsOf({ kinds }: Pick<Registry, "kinds">, kind: AnyKind): Versions {
   return {
     schema: (apiVersion) => (apiVersion === kind.apiVersion ? kind : kinds.byKind(apiVersion, kind.kind))?.schema,
@@ -46,6 +47,10 @@ export function managedFieldsOfNew(kind: AnyKind, object: ApiObject, writer: Fie
   return writeEntries(ownedByCreator(kind, object, updaterOf(kind, writer), ignored, rfc3339(nowMs)));
 }
 
+/**
+ * Returns entries in which `writer` owns all fields of the object, except for the `ignored` fields and their
+ * descendants.
+ */
 export function ownedByCreator(
   kind: AnyKind,
   object: Readonly<Fields>,
@@ -80,7 +85,8 @@ export async function managedFieldsAfterUpdate(
   if (entries.length === 0) return undefined;
 
   const manager = updaterOf(kind, writer);
-  // Most updates are status updates, which can change only status and metadata.
+  // For a status update, compare only status and metadata, because nothing else can change. This saves time, because
+  // most updates are status updates.
   const isStatus = writer.subresource === "status";
   const unownedFields = Object.fromEntries(statusMetadataRule(kind).unownedFields.map((field) => [field, undefined]));
   const comparedPart = (object: ApiObject | StoredObject): Readonly<Fields> =>

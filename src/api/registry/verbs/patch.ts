@@ -21,8 +21,8 @@ export interface Patch {
 /** Applies the patch to `old` and checks the result's types. Throws StatusError 400, 415 or 422. */
 export function patchedObject(kind: AnyKind, old: StoredObject, patch: Patch, warnings: string[]): ApiObject {
   if (kind.custom && patch.type === "application/strategic-merge-patch+json") throw unknownPatchType(false);
-  // Only a JSON patch mutates nested values in place, so only it needs a full copy. The other patch types can share
-  // managedFields, which is large, with the stored object.
+  // A JSON patch needs a full copy, because it mutates nested values in place. The other patch types get a cheaper
+  // copy, which shares the large managedFields with the stored object.
   const document = patch.type === "application/json-patch+json" ? copyJson<unknown>(old) : draftOf(old);
   const result = applyPatch(kind.schema, document, patch);
   let object: ApiObject;
@@ -37,10 +37,9 @@ export function patchedObject(kind: AnyKind, old: StoredObject, patch: Patch, wa
     if (stored?.problems.length) return patchedObject(kind, stored.object as StoredObject, patch, warnings);
     throw invalid(kind, old.metadata.name, [invalidValue("patch", patch.body, error.message)]);
   }
-  // Drop the resourceVersion that came from the stored object, because a patch that specifies no resourceVersion
-  // applies to any revision. A patch that specifies the current resourceVersion loses it here too. That is safe: after
-  // a concurrent write, the patch is applied again to the newer object. The two resourceVersions then differ, so the
-  // patch's value is kept and causes a conflict.
+  // Remove the resourceVersion if it equals the stored value, so that a concurrent write leads to a retry instead of a
+  // conflict. A resourceVersion in the patch itself still works as a precondition. The retry applies the patch to the
+  // newer object, so the patch's resourceVersion no longer matches and causes a conflict.
   if (object.metadata.resourceVersion === old.metadata.resourceVersion) delete object.metadata.resourceVersion;
   return object;
 }
@@ -73,6 +72,7 @@ export function applyPatch(schema: Message, document: unknown, { type, body }: P
 }
 
 function objectPatch(body: unknown): Fields {
+  // `true` marks the patch as malformed, which results in a 400.
   if (!isRecord(body)) throw new PatchError("the patch must be a JSON object", true);
   return body;
 }

@@ -76,11 +76,11 @@ function managerOf(userAgent: string): string {
 
 /** The parsed selectors of a list or a watch. */
 export interface Selection {
-  /** Set if the field selector requires an exact name. */
+  /** The object name that the field selector requires, if any. */
   readonly name: string | undefined;
   /** True if there are no selectors, so that every object matches. */
   readonly matchesEverything: boolean;
-  /** Set if the field selector requires a value of an indexable field. */
+  /** The term of the field selector that an index can look up, if there is such a term. */
   readonly indexedTerm: IndexedTerm | undefined;
   matches(object: StoredObject): boolean;
 }

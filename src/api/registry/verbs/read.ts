@@ -27,7 +27,7 @@ export interface ObjectList {
   readonly items: readonly StoredObject[];
 }
 
-/** The minimum number of objects per read for a list with both a selector and a limit. */
+/** The minimum number of objects to read from the store at a time, if a list has both a selector and a limit. */
 const minReadSize = 500;
 
 export async function getObject(
@@ -91,9 +91,9 @@ export async function listWithStreaming(
 const expiredListKey = keyBytes("/wherry/expired-list");
 
 /**
- * Advances the store's revision with an empty write, if it is still `revision`. In Kubernetes, a list that resumes
- * after its continue token expired always has a newer resourceVersion, because compaction is itself a write. This
- * function gives clients the same behavior on an idle store.
+ * Advances the store's revision with a dummy write, unless the store is already past `revision`. This imitates
+ * Kubernetes, where a continue token expires through compaction, which is itself a write. Clients therefore expect a
+ * newer resourceVersion when they resume an expired list, even if the cluster is idle.
  */
 async function advanceRevisionPast({ storage: { store }, log }: Registry, revision: number): Promise<void> {
   if (store.status().revision !== revision) return;
@@ -197,7 +197,10 @@ async function* matchingPages(
   }
 }
 
-/** Converts stored entries to the requested version and applies in-memory Lease renewals. */
+/**
+ * Converts stored entries to the requested version. Node Leases also get their latest renewal, which is kept in memory
+ * rather than in the store.
+ */
 async function servedObjects(
   registry: Registry,
   kind: AnyKind,

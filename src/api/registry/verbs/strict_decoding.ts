@@ -3,7 +3,7 @@ import { isRecord } from "../../../lib/record.ts";
 /** The error message for strict field validation, in Kubernetes' format. */
 export function strictDecodingError(
   body: unknown,
-  /** Duplicate keys that the decoder found, identified by path in JSON and by line in YAML. */
+  /** The decoder's messages about duplicate keys. Each message names a field path (JSON) or a line (YAML). */
   decodeProblems: readonly string[],
   /** The messages about unknown fields. */
   unknownFields: readonly string[],
@@ -39,7 +39,10 @@ function compare(a: readonly number[], b: readonly number[]): number {
 class KeyPositions {
   readonly #positionsByObject = new WeakMap<object, ReadonlyMap<string, number>>();
 
-  /** Returns the position at each level of a path such as `spec.containers[0].name`. A key may contain dots. */
+  /**
+   * Returns the index of each path segment within its parent. For example, `spec.ports[1]` gives [2, 0, 1] if `spec` is
+   * the third key of `value` and `ports` is the first key of `spec`. A key may contain dots.
+   */
   find(value: unknown, path: string): number[] {
     if (path === "") return [];
     if (Array.isArray(value)) {

@@ -40,7 +40,8 @@ export interface UpdateRequest {
    * The part of the object that the request can change:
    * - "main": everything except status.
    * - "status": status, and the metadata that status_metadata.ts allows.
-   * - "exact": whatever `desiredFrom` returns. For changes that the server builds itself. Validation is skipped.
+   * - "exact": whatever `desiredFrom` returns. Validation is skipped, so use this only for changes that the server
+   *   builds itself.
    */
   readonly part: "main" | "status" | "exact";
   /**
@@ -49,7 +50,7 @@ export interface UpdateRequest {
    */
   readonly manager?: FieldManager | "precomputed";
   readonly view?: AdmissionView;
-  /** True to skip admission, because the enclosing request, such as a binding, has already passed it. */
+  /** True to skip admission. Set if the update is part of a request that was already admitted, such as a binding. */
   readonly skipsAdmission?: boolean;
   readonly warnings: string[];
 }
@@ -99,12 +100,13 @@ export async function updateObject(
       return { object: old, isRemoved: false };
 
     const isRemoved = completesDeletion(kind, desired);
-    // Safe cast: the identity fields were restored from the stored object.
+    // Safe cast: the UID and the other server-assigned metadata were restored from the stored object.
     const result = desired as StoredObject;
     if (request.dryRun) {
       await registry.quotas.check(kind, { key, put: desired, old });
       return { object: deepFreeze(result), isRemoved };
     }
+    // The renewal of a node Lease can be kept in memory, which saves a store write.
     const renewal = isRemoved ? undefined : registry.leaseRenewals.renewInMemory(stored, result);
     if (renewal) return { object: renewal.object, isRemoved: false };
 
@@ -167,7 +169,7 @@ function checkPreconditions(kind: AnyKind, name: string, object: ApiObject, old:
 
 /**
  * Prepares `desired` for storage. Restores immutable metadata, then runs defaulting, admission, the kind's update hooks
- * and validation.
+ * and validation. Returns the comparisons that admission adds to the store transaction.
  */
 async function prepare(
   registry: Registry,
@@ -202,7 +204,7 @@ async function prepare(
     dryRun: request.dryRun,
     ...(request.options ? { options: admissionOptions(request.options) } : {}),
     ...(view ? { objectKind: view.kind } : {}),
-    // Safe cast: the identity fields, which a StoredObject adds to an ApiObject, were restored above.
+    // Safe cast: `restoreImmutableMetadata` has set the metadata that a StoredObject requires.
     object: view ? draftOf(view.toView(desired as StoredObject)) : desired,
     old: view ? view.toView(old) : old,
     warnings: isFirstAttempt ? request.warnings : [],
@@ -235,7 +237,7 @@ async function prepare(
     const warnings = metadataWarnings(desired.metadata);
     // Do not repeat the warnings for a no-op update.
     if (warnings.length > 0 && !isUnchanged(desired, old)) request.warnings.push(...warnings);
-    // Some kinds return their warnings only if the update changes the generation, that is, the spec.
+    // Some kinds return their warnings only if the spec has changed, which a new generation indicates.
     if (!kind.warnsOnlyOnGenerationChange || desired.metadata.generation !== old.metadata.generation)
       request.warnings.push(...(kind.warnings?.(desired, old) ?? []));
   }

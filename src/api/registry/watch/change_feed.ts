@@ -24,10 +24,13 @@ export class ChangeFeed implements PacedListener {
   readonly #filter: WatchFilter;
   readonly #startRevision: number;
   readonly #converter: EventConverter | undefined;
-  /** Undefined while the constructor runs. The WatchHub may already deliver its retained events at that time. */
+  /**
+   * Undefined until the constructor returns. The WatchHub can call this feed's methods before then, because it replays
+   * recent events as soon as the feed subscribes.
+   */
   readonly #subscription: PacedSubscription | undefined;
 
-  /** The feed releases `filter` when it is cancelled. */
+  /** The feed takes ownership of `filter`, and releases it in `cancel`. */
   constructor(hub: WatchHub, kind: AnyKind, startRevision: number, filter: WatchFilter, queue: WatchEventQueue) {
     this.#queue = queue;
     this.#filter = filter;
@@ -71,8 +74,9 @@ export class ChangeFeed implements PacedListener {
 
   #onConverted(event: HubEvent): void {
     this.#enqueue(event);
-    // Resume the subscription after the last pending conversion. Normally the subscription resumes when the client
-    // empties its queue, but the queue stays empty if the converted events were filtered out.
+    // Resume the subscription after the last pending conversion (`queuedCount` still includes this event). Normally,
+    // the client triggers the resume by reading its last queued event. That never happens if all converted events were
+    // filtered out.
     if (this.#converter?.queuedCount === 1) this.resume();
   }
 

@@ -64,6 +64,9 @@ export class WatchEventQueue {
     }
   }
 
+  /**
+   * Whether the queue has reached a size limit. If so, this getter also starts the timer that drops a stalled client.
+   */
   get isFull(): boolean {
     const isFull = this.#events.length >= maxQueuedEvents || this.#bytes >= maxQueuedBytes;
     if (isFull) this.#startStallTimer();
@@ -77,7 +80,7 @@ export class WatchEventQueue {
     });
   }
 
-  /** Calls `create` for a bookmark once the queue is empty, so that a bookmark never overtakes a change. */
+  /** Requests a bookmark. It is created only once the queue is empty, so that it never overtakes a change. */
   requestBookmark(create: () => CoreEvent): void {
     this.#pendingBookmark = create;
     this.#settleReader();
@@ -95,8 +98,8 @@ export class WatchEventQueue {
   }
 
   /**
-   * Returns the next event. Queued events are delivered before an error. This is not an async function, because the
-   * extra promise per event and client is measurably slower with many watchers.
+   * Returns the next event. Queued events are delivered before an error. This is not an async function, because that
+   * would create an extra promise for each event, which is measurably slower with many watchers.
    */
   next(): Promise<IteratorResult<CoreEvent, undefined>> {
     this.#stallTimer?.cancel();

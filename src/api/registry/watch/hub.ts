@@ -12,7 +12,7 @@ export interface HubEvent {
   readonly key: string;
   readonly object: StoredObject;
   readonly previous: StoredObject | undefined;
-  /** The approximate number of bytes that queueing the event retains. */
+  /** The approximate memory that the event uses while it is queued, in bytes. */
   readonly size: number;
 }
 
@@ -44,8 +44,7 @@ interface Feed {
   readonly events: HubEvent[];
   bytes: number;
   /**
-   * The listeners. A listener may start at a revision that the hub has not reached yet, so each receives only the
-   * events after its `fromRevision`.
+   * The listeners. Each receives only the events after its `fromRevision`, which may be ahead of the hub's revision.
    */
   readonly listeners: Set<{ readonly listener: HubListener; readonly fromRevision: number }>;
 }
@@ -97,7 +96,7 @@ export class WatchHub {
     if (this.#watch === undefined || this.#revision >= revision) return Promise.resolve();
     return new Promise((resolve) => {
       this.#revisionWaiters.add({ revision, resolve });
-      // The last write may be outside the watched range and produce no event.
+      // Request a progress notification, because a write outside the watched key range produces no event.
       this.#watch?.requestProgress();
     });
   }
@@ -165,8 +164,8 @@ export class WatchHub {
     for (const stored of events) {
       const feed = this.#feeds.get(resourcePrefixOf(storeNameOf(stored.kv)));
       if (feed === undefined) {
-        // The store deletes expired Kubernetes Events by itself. Evict them here, or they would stay in the cache of
-        // decoded objects.
+        // Evict a deleted object from the cache of decoded objects, even though its resource is not watched. Otherwise,
+        // expired Kubernetes Events would stay cached, because the store deletes them without an API request.
         if (stored.type === "delete") this.#storage.evictFromCache(stored.kv);
         continue;
       }

@@ -10,8 +10,8 @@ const retryMs = 500;
 /** An in-memory view of objects, such as the RBAC index. Its methods are called synchronously for every change. */
 export interface ObjectView {
   /**
-   * Adds or updates an object. May throw for an unusable object, which is then treated as absent, so that one bad
-   * object cannot stop the API server.
+   * Adds or updates an object. May throw if the object is unusable. The caller then treats the object as absent, so
+   * that one bad object cannot stop the API server.
    */
   set(object: StoredObject): void;
   /** Removes an object. Must not throw. */
@@ -26,10 +26,10 @@ export interface FollowOptions {
 }
 
 /**
- * Keeps an in-memory view (a `ObjectView`) in sync with some resources in this server's store, like an informer. It is
- * used for access decisions, which cannot wait for a read. The store notifies watchers before it acknowledges a write,
- * so a granted or revoked permission takes effect on this server immediately. If this server lags behind the leader, it
- * decides from its local state.
+ * Keeps an `ObjectView` in sync with some resources in this server's store, like an informer. Authorization uses such
+ * views, because it cannot wait for a store read. The store notifies watchers before it acknowledges a write, so a
+ * permission change takes effect on this server immediately. If this server lags behind the Raft leader, the view lags
+ * too.
  */
 export class ObjectFollower {
   /** Resolves when the initial list is complete. */

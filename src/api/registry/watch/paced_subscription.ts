@@ -65,7 +65,8 @@ export class PacedSubscription implements Subscription {
         if (generation === this.#generation) this.#listener.ended(reason);
       },
     });
-    // The hub delivers retained events synchronously, so the subscription may already be paused.
+    // Cancel the new subscription if it has already been abandoned. That can happen because `subscribe` delivers
+    // retained events synchronously, and they may fill the listener and pause delivery.
     if (generation === this.#generation) this.#subscription = subscription;
     else subscription.cancel();
   }

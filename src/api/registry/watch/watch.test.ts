@@ -135,6 +135,7 @@ describe("a watch", () => {
     await live.names(2);
     await cluster.store.compact(cluster.store.revision);
     expect(await cluster.watch("configmaps", { resourceVersion }).names(1)).toEqual(["ADDED b"]);
+    // Changes stay in memory for at most two retention periods of 75 seconds.
     for (let period = 0; period < 2; period++) await cluster.clock.advance(75_000);
     expect((await rejectionOf(cluster.watch("configmaps", { resourceVersion }).next())).code).toBe(410);
   });

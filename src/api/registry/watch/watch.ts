@@ -89,7 +89,8 @@ export class ObjectWatch implements AsyncIterableIterator<CoreEvent> {
   }
 
   next(): Promise<IteratorResult<CoreEvent, undefined>> {
-    // Not a generator or an async function, either of which would add promises for each event and client.
+    // This method is not async, and the class is not a generator, because both would create extra promises for every
+    // event.
     return this.hasSentInitialEvents ? this.#queue.next() : this.#nextInitial();
   }
 

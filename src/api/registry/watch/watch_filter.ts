@@ -33,20 +33,20 @@ export class WatchFilter {
     if (type === "delete") return matchedBefore ? { type: "DELETED", object } : undefined;
     const matchesNow = selection.matchesEverything || selection.matches(object);
     if (matchesNow) return { type: matchedBefore ? "MODIFIED" : "ADDED", object };
-    // The object left the selection. Send its last matching state with the revision of this change.
+    // The object no longer matches the selectors. Send its last matching state with the revision of this change.
     return matchedBefore ? { type: "DELETED", object: atRevision(previous, revision) } : undefined;
   }
 }
 
 /**
- * Shares one WatchFilter among all watches with the same kind, namespace and selectors. With many watchers, CPU cache
- * misses limit the speed of event delivery. Each separate filter would add about a dozen heap objects that must be read
- * for every event.
+ * Shares one WatchFilter among all watches with the same kind, namespace and selectors. Sharing speeds up delivery to
+ * many watchers by avoiding CPU cache misses: each filter consists of about a dozen heap objects, which are read for
+ * every event.
  */
 export class WatchFilters {
   /**
-   * The filters and their reference counts. They are grouped by kind object, because a changed CRD can have different
-   * selectable fields.
+   * The filters and their reference counts. The key is the kind object rather than its name, so that a changed CRD gets
+   * new filters. The change may have altered the CRD's selectable fields.
    */
   readonly #byKind = new WeakMap<AnyKind, Map<string, { readonly filter: WatchFilter; referenceCount: number }>>();
 

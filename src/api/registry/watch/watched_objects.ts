@@ -8,9 +8,10 @@ type Objects = Map<string, StoredObject>;
 const noObjects: ReadonlyMap<string, StoredObject> = new Map();
 
 /**
- * An in-memory cache of one resource that admission needs for every write, such as webhook configurations, quotas or
- * LimitRanges. It is loaded on first use and then updated by a watch. It can briefly lag behind another server's
- * writes, so a caller that requires fresh state must add a comparison to its store transaction.
+ * An in-memory cache of all objects of one resource. Admission uses it for objects that are read on every write, such
+ * as webhook configurations, quotas and LimitRanges. The cache is loaded on first use and then updated by a watch. The
+ * cache can briefly lag behind another server's writes. A caller that requires fresh state must make its store
+ * transaction conditional on the revision of the cached object.
  */
 export class WatchedObjects {
   readonly #storage: ObjectStorage;
@@ -29,7 +30,10 @@ export class WatchedObjects {
     this.#prefix = collectionPrefix(resource);
   }
 
-  /** Loads the cache. Returns undefined if it is already loaded, so that writes do not need to await. */
+  /**
+   * Loads the cache. If it is already loaded, returns undefined instead of a promise, so that the caller can skip the
+   * `await`.
+   */
   ensureLoaded(): Promise<void> | undefined {
     if (this.#objects) return undefined;
     this.#loading ??= this.#load().finally(() => {

@@ -60,6 +60,7 @@ async function outcomes(server: string, tls: ClientTls): Promise<Record<string, 
 
 const tls = { caPem: ca.certificatePem, serverName: "api.test" };
 const tlsWithoutServerName = { caPem: ca.certificatePem };
+/** The message "reached" shows that a request got through to the server. */
 const validUrl = await httpsServer('{"kind":"Status","message":"reached"}');
 const closedServer = createServer();
 const closedUrl = await listen(closedServer);

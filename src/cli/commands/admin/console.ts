@@ -33,7 +33,8 @@ export function define(cli: Cli) {
       const { api } = await cli.session();
       const { code, address, link } = SignInCode.parse(await api.json({ method: "POST", path: "/console/code" }));
       if (link !== undefined && !direct) return cli.print(link);
-      // On a server, the kubeconfig has 127.0.0.1, which a browser on another host cannot use.
+      // If this command runs on a server, the kubeconfig points at 127.0.0.1, which a browser on another host cannot
+      // reach. Use the address that the server reports instead.
       const isLocal = URL.parse(api.server)?.hostname === "127.0.0.1";
       await cli.print(`${isLocal ? `https://${address}` : api.server}/console/#code=${code}`);
     });

@@ -19,7 +19,7 @@ const member = (name: string, connected = true) => ({
   connected,
 });
 
-/** The objects of a healthy three-server cluster. `healthyHost` is the host of one of the servers. */
+/** The objects of a healthy three-server cluster, by resource name. */
 const lists: Readonly<Record<string, readonly object[]>> = {
   nodes: [node("a"), node("b"), node("c")],
   leases: ["a", "b", "c"].map((name) => ({ metadata: { name }, spec: { renewTime: timeMinutesAgo(0) } })),
@@ -52,6 +52,7 @@ function withFault(fault: Fault, overrides: CliTestOptions = {}): CliTestOptions
     if (path === "/wherry/v1/members")
       return { members: fault.members ?? [member("a"), member("b"), member("c")], tolerates: 1, hasQuorum: true };
     if (path.endsWith("/configmaps/wherry-backup")) {
+      // The backup state: when the schedule was set, its destination, and the times of the next and the last backup.
       const data = {
         set: timeMinutesAgo(90),
         to: "/mnt/backups",

@@ -52,9 +52,14 @@ export function define(cli: Cli) {
       if (beforeInstall === true)
         return checkBeforeInstall(cli, dataDir, flags.dockerHost, { fix, yes, bundle, output });
       const hostInfo = await inspectLocalHost(cli, dataDir, flags.dockerHost);
+      // If the cluster cannot be read, `cluster` is the error message (a string).
       const cluster = await readClusterInfo(cli).catch((error: unknown) => formatError(error));
       const canList = typeof cluster !== "string" && cluster.servers?.hasQuorum !== false;
+      // `agent` is set if this host is an agent (a worker node) and has no kubeconfig. Only local checks are possible
+      // then.
       const agent = await agentWithoutKubeconfig(cli, dataDir);
+      // A route is "closed" if the ingress proxy refuses to serve it, for example because it cannot enforce the route's
+      // access control.
       const closedRoutes = canList ? await readClosedRoutes(cli) : [];
       const [appsResult, diskFindings] = canList
         ? await Promise.all([readApps(cli, { ...cluster, closedRoutes }), readDiskFindings(cli)])
@@ -70,7 +75,8 @@ export function define(cli: Cli) {
         ...(await tokenFindings(cli.env.disk, dataDir)),
         ...(apps?.findings ?? []),
         ...(appsResult instanceof StatusError ? [appsNotCheckedFinding(appsResult)] : []),
-        // The host checks already report current disk usage, so keep only the forecasts if the host was inspected.
+        // If the host was inspected, its checks already report the current disk usage. In that case, keep only the
+        // forecasts that a disk will fill up ("DiskFills").
         ...diskFindings.filter(({ id }) => id === "DiskFills" || hostInfo === undefined),
         ...closedRouteFindings(closedRoutes),
         ...buildFindings(hostInfo?.hasBuildx),

@@ -48,9 +48,12 @@ async function volumeWarning(cli: Cli, node: string): Promise<string | undefined
   try {
     const cluster = await volumeCluster(cli);
     const input = await readInventoryInput(cluster.client);
+    // The "holder" of a replicated volume is the node that serves it.
     const volumesOnNode = (input.volumes ?? []).filter((volume) => replicaRecordOf(volume)?.holder === node);
     const nodes = volumesOnNode.length === 0 ? [] : (await cluster.client.list(nodeKind)).items;
     const otherNodes = nodes.map(({ metadata }) => metadata.name).filter((name) => name !== node);
+    // Lists the replicas on another node. `ownAgeMs` is the age of one volume's replica. `ageMs` is set only if the
+    // node has all of the workload's volumes from the same instant; otherwise the replicas are "mixed".
     const copiesOn = async (other: string) =>
       ((await readOtherCopies(cluster, other, otherNodes, volumesOnNode)) ?? []).flatMap(
         ({ volume, ageMs, ownAgeMs }) =>

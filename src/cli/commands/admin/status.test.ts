@@ -117,6 +117,8 @@ test("member remove reports the server's error even if the members cannot be lis
 });
 
 test("status exits with 1 if a scheduled backup failed", async () => {
+  // The backup state: `set` is when the schedule was set, `to` is its destination, and `due` is the time of the next
+  // backup.
   const data = {
     set: "2026-11-23T03:00:00Z",
     to: "/backups",
@@ -193,6 +195,7 @@ describe("status with apps and disks", () => {
       const disk = { path: "/", sizeBytes: 100e9, availableBytes: 50e9, inodes: 0, freeInodes: 0, growthBytesPerDay };
       if (path === "/version") return { gitVersion: "v1.35.0" };
       if (path.startsWith("/readyz")) return new Response("ok");
+      // This endpoint returns the disk usage forecast.
       if (path === "/wherry/v1/outlook") return { nodes: [{ name: "boat", watchedMinutes: 45, disks: [disk] }] };
       if (path.startsWith("/api/v1/nodes?")) return { items: [node] };
       if (path.includes("/deployments?")) return { items: [{ metadata, spec: { replicas, template: {} } }] };

@@ -95,12 +95,13 @@ function statusCommand(cli: Cli, probeCache: ProbeCache) {
       const agents = await readAgents(api);
       if (agents.length > 0) lines.push(`Agents:\t${agentsText(agents)}`);
       healthy = healthy && agents.every((agent) => agent.servers.length > 0);
+      // A "clone" is a second host that presents an existing node's key, such as a copied VM.
       const clones = cloneReports([...(servers?.members ?? []), ...agents], cli.env.clock.now());
       if (clones.length > 0) report.clones = clones;
       lines.push(...clones.map(({ node, message }) => `Clone of ${node}:\t${message}`));
       healthy = healthy && !clones.some(({ isProblem }) => isProblem);
       if (servers?.hasQuorum === false) {
-        // Without quorum, a server cannot confirm that its data is current, so list requests would time out.
+        // Use the last known volumes instead of a consistent list, which would time out without quorum.
         const volumes = await readLastKnownVolumes(cli);
         const nowMs = cli.env.clock.now();
         const frozenVolumes = volumeProblemsOf({
@@ -244,6 +245,7 @@ function statusCommand(cli: Cli, probeCache: ProbeCache) {
         nodeStorage: await readNodeStorage(cli, nodes, volumes),
       };
       const protection = await readVolumesReport(cli, protectionInput);
+      // "Other data" is the backed-up data that is not in a volume, such as bind mounts.
       const otherData = otherDataReport(protectionInput);
       Object.assign(report, protection, otherData);
       lines.push(...volumeLines(protection, otherDataLines(otherData)), ...backupNoteLines(otherData));

@@ -27,12 +27,13 @@ export function define(cli: Cli) {
     .addHelpText("after", "\nExample:\n  wherry uninstall --yes")
     .action(async ({ dataDir, dockerHost, yes, keepProgram }) => {
       const { uninstall, environment, terminal, workingDirectory, disk } = cli.env;
-      // Other commands ignore an empty variable. Ignoring it here would remove the installed node and the binary,
-      // instead of the node that the user meant.
+      // Reject an empty WHERRY_DATA_DIR, although other commands ignore it. The user probably meant a specific node,
+      // and falling back to the default would remove the installed node and the binary instead.
       if (dataDir === undefined && environment.WHERRY_DATA_DIR === "")
         throw new UsageError("WHERRY_DATA_DIR is empty: specify the node's data directory, or unset the variable");
       const requestedDataDir = dataDir ?? environment.WHERRY_DATA_DIR;
-      // Ignore a node that runs in the foreground, because it may not be the installed one.
+      // Pass only `disk` and `environment`, so that `findLocalNode` cannot pick a node that is running in the
+      // foreground. Such a node may differ from the installed node.
       const localNode = await findLocalNode(
         { disk, environment },
         { dataDir: requestedDataDir && absolutePath(workingDirectory, requestedDataDir), dockerHost },

@@ -91,7 +91,8 @@ async function verifiedArchives(cli: Cli, archivePaths: readonly string[], sha25
     throw new UsageError("--sha256 applies to one archive: list several in a SHA256SUMS file beside them");
   const archives: LocalArchive[] = [];
   for (const file of files) archives.push(await verifyArchive(cli, file, sha256));
-  // Upload the amd64 archive last. Servers from earlier releases keep only the last upload, and they all run on amd64.
+  // Upload the amd64 archive last, for servers that run an older Wherry release. Those releases exist only for amd64,
+  // and keep only the most recent upload.
   const isAmd64 = ({ path }: LocalArchive) => Number(/amd64[^/]*$/.test(path));
   return archives.sort((a, b) => isAmd64(a) - isAmd64(b));
 }
@@ -109,6 +110,7 @@ async function startUpgrade(cli: Cli, archives: readonly LocalArchive[], setting
         error instanceof StatusError ? /Unrecognized key.*/.exec(error.message)?.[0] : undefined;
       if (unknownFieldError?.includes("soakSeconds"))
         throw new UsageError(`${api.server} runs a release without --soak: omit the flag`);
+      // An older server does not know the `otherArchives` field, so retry with only the main archive.
       if (unknownFieldError !== undefined && otherArchives !== undefined) return post(undefined);
       throw error;
     }

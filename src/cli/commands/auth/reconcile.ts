@@ -90,8 +90,8 @@ async function write(
   if (operation === "recreate") await api.json({ method: "DELETE", path });
   else if (namespace !== undefined) {
     const body = { apiVersion: "v1", kind: "Namespace", metadata: { name: namespace } };
-    // Ignore Forbidden: the namespace may already exist, and a user who may not create namespaces may still be allowed
-    // to create objects in it.
+    // Ignore Forbidden, because the namespace may already exist. The user can have permission to create objects in a
+    // namespace without having permission to create the namespace.
     await api.json({ method: "POST", path: resourcePath(namespaceKind, undefined), body }).catch((error: unknown) => {
       if (!isAlreadyExists(error) && !isForbidden(error)) throw error;
     });

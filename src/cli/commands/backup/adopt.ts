@@ -8,8 +8,9 @@ import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
 
 /**
- * The store's cluster ID (its "incarnation"), from the members response. An adoption is recorded with this ID. Every
- * restore changes the ID, so the adoption does not carry over to a restored cluster.
+ * The part of the members response that has the cluster ID. The ID is saved with the adopted backups, in a field named
+ * `incarnation`. A restore generates a new ID, so a restored cluster does not inherit the permission to prune those
+ * backups.
  */
 const ClusterIdResponse = z.object({ clusterId: z.string() });
 

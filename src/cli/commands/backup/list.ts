@@ -38,8 +38,8 @@ export function define(cli: Cli) {
       await cli.print(alignTabs(["NAME\tSIZE\tAGE", ...lines].join("\n"), describeTabStops));
       const keptBackupsNote = schedule && keptBackupsText(await findBackupState((await cli.session()).api));
       if (keptBackupsNote !== undefined) await cli.warn(`\n${keptBackupsNote}`);
-      // Show the volumes' backup ages only for the schedule's destination, because listing an explicit destination must
-      // work without a cluster. Print them to stderr, because scripts parse stdout.
+      // Skip the volumes' backup ages if the user named a destination, because that form of the command must work
+      // without a cluster. Otherwise print them to stderr, because scripts parse stdout.
       const table = destinationArgument === undefined ? await readVolumeAges() : undefined;
       if (table !== undefined) await cli.warn(`\n${table}`);
       else if (destinationArgument !== undefined && cli.env.terminal.outputIsTerminal)

@@ -44,6 +44,7 @@ export function define(cli: Cli) {
         throw new UsageError(`${volumeOnlyFlag} has no effect with --no-volumes: remove one of them`);
       const { api } = await cli.session();
       const destination = await openDestination(cli, to);
+      // Fail early if the destination is inaccessible.
       await destination.list();
       const encryption = await adaptEncryptionToMemory(
         await readEncryptionKey(cli, flags),
@@ -64,6 +65,8 @@ export function define(cli: Cli) {
       const saved = await saveBackup({ archive, encryption, destination, nowMs: cli.env.clock.now() });
       await cli.print(`${destination.name}/${saved.name} ${formatFileSize(saved.bytes)}, read back and verified`);
       const verdict = await volumeData?.save(saved.name);
+      // "unavailable" means that a node lacks restic or cannot access the destination. That is an error only with an
+      // explicit --volumes.
       if (verdict === "failed" || (verdict === "unavailable" && volumes === true)) throw new ExitError(1);
     });
 }

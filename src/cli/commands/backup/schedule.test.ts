@@ -27,6 +27,10 @@ function fakeCluster(initial?: BackupSchedule) {
   return { run, schedule: () => BackupSchedule.parse(JSON.parse(stored ?? "")) };
 }
 
+/**
+ * A schedule as an older Wherry release stored it. `set` is the time at which it was set, and `seal` is the encryption
+ * key.
+ */
 const legacySchedule: BackupSchedule = {
   version: 1,
   set: "2026-01-01T00:00:00Z",
@@ -52,6 +56,7 @@ test("--off warns that other flags have no effect", async () => {
 });
 
 test("backup adopt is tied to the current cluster ID and backup destination", async () => {
+  // Adopting a backup allows the schedule to prune it. `incarnation` is the cluster ID at the time of the adoption.
   const { run, schedule } = fakeCluster({ ...legacySchedule, adopted: { incarnation: "c0", files: ["inherited"] } });
   expect((await run(["adopt", `/elsewhere/${manualBackup}`])).err).toContain("is not in the schedule's destination");
   expect((await run(["adopt", "notes.txt"])).err).toContain("is not the name of a backup");

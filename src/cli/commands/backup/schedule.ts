@@ -109,6 +109,7 @@ export function define(cli: Cli) {
         retention,
         volumes: flags.volumes,
         volumeSettings,
+        // `seal` is the schedule's encryption key.
         seal: await readNewEncryptionKey(cli, flags, previous, schedule !== undefined && to !== undefined),
       };
       const settings = await plannedSettings(client, previous, change).catch((error: unknown) => {
@@ -150,8 +151,8 @@ async function checkedBucketAccess(cli: Cli, to: string, previous: BackupSchedul
   const environmentAccess = await s3AccessOf(cli);
   const { AWS_REGION, AWS_DEFAULT_REGION, AWS_S3_ADDRESSING_STYLE } = cli.env.environment;
   const storedAccess = previous?.s3?.endpoint === environmentAccess?.endpoint ? previous?.s3 : undefined;
-  // The settings from the environment have defaults for unset variables. Prefer the schedule's stored settings to those
-  // defaults.
+  // If an environment variable is unset, `environmentAccess` contains a default for it. Prefer the schedule's stored
+  // setting to that default.
   const access = environmentAccess && {
     ...environmentAccess,
     region:
@@ -167,9 +168,12 @@ async function checkedBucketAccess(cli: Cli, to: string, previous: BackupSchedul
 }
 
 /**
- * Returns the new encryption key (stored in the schedule's `seal` field), or undefined to keep the current key.
- * WHERRY_BACKUP_PASSPHRASE may have been set for other commands. It therefore replaces the key only if the current key
- * is a passphrase and the command line specifies both a schedule and a destination.
+ * Returns the new encryption key, or undefined to keep the current key.
+ *
+ * WHERRY_BACKUP_PASSPHRASE may have been set for another command, so it replaces an existing key only if both
+ * conditions are met:
+ * - The existing key is a passphrase.
+ * - The command line has both a cron expression and a destination.
  */
 async function readNewEncryptionKey(
   cli: Cli,
@@ -190,6 +194,10 @@ async function readNewEncryptionKey(
   return "passphrase" in key ? { passphrase: key.passphrase } : { recipients: [...key.recipients] };
 }
 
+/**
+ * Validates an argument of --release, and returns the backup's name. The backup must have outlived the retention
+ * policy, for example because it has the last copy of a volume.
+ */
 function keptBackupName(cli: Cli, to: string, state: BackupState | undefined, file: string): string {
   const name = backupNameIn(cli, to, file);
   if (isSameDestination(state?.to ?? "", to) && keptBackupsOf(state).some(({ backup }) => backup === name)) return name;

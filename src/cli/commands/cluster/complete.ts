@@ -26,6 +26,7 @@ const metadataOnlyAccept = "application/json;as=PartialObjectMetadataList;v=v1;g
  */
 export function define(cli: Cli) {
   return new Command().argument("[word...]").action(async () => {
+    // Drop the "=" words, which occur because Bash splits "--flag=value" into three words.
     const words = (cli.afterDash ?? []).filter((word, index, all) => word !== "=" || index === all.length - 1);
     const prefix = words.at(-1) === "=" ? "" : (words.at(-1) ?? "");
     // Ignore errors, because they would garble the shell prompt. The user sees them when running the completed command.
@@ -39,7 +40,7 @@ interface ParsedLine {
   /** The positional arguments between the command and the word being completed. */
   readonly args: readonly string[];
   readonly flags: ReadonlyMap<string, string>;
-  /** Set if the word being completed is the value of this flag. */
+  /** The flag whose value is being completed, if any. */
   readonly pendingFlag: string | undefined;
 }
 

@@ -3,8 +3,8 @@ import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
 
 /**
- * The completion script for each shell. A script gets its candidates by running `wherry __complete -- WORD...` with the
- * executable named on the user's command line. The last WORD is the one being completed.
+ * The completion script for each shell. Each script gets its candidates from `wherry __complete -- WORD...`, where the
+ * last WORD is the one being completed. It runs the same executable that the user typed.
  */
 const scripts: Readonly<Record<string, string>> = {
   bash: `# In ~/.bashrc: source <(wherry completion bash)

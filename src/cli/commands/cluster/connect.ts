@@ -26,6 +26,7 @@ export function define(cli: Cli) {
     .action(async (target, { name = hostOf(target) }) => {
       const addresses = candidateAddresses(target, cli.flags.server);
       const output = await readOutput(
+        // `runOverSsh` defines $S as the prefix that runs a command as root.
         runOverSsh(cli, target, 'echo "$SSH_CONNECTION"; $S wherry kubeconfig'),
         `read the kubeconfig of ${target}`,
       );
@@ -51,8 +52,8 @@ export function define(cli: Cli) {
 type ServerAddress = Pick<MergeOptions, "host" | "port" | "serverName">;
 
 /**
- * Returns the API server addresses to try, in order. Without --server, these are the SSH host and then the address that
- * the server reports, because the SSH host may be an alias that only ssh can resolve.
+ * Returns the API server addresses to try, in order. Without --server, the SSH hostname comes first. It may be an alias
+ * that only ssh can resolve, so the fallback is `{}`, which selects the address that the server reports.
  */
 function candidateAddresses(target: string, server: string | undefined): ServerAddress[] {
   const normalizeHost = (host: string) => host.replace(/^\[|\]$/g, "").toLowerCase();

@@ -6,7 +6,8 @@ import { wherry } from "../../cluster.test_support.ts";
 async function withProxy(flags: readonly string[], check: (handler: HttpHandler) => Promise<void>) {
   const relayed: RelayedRequest[] = [];
   const listenCalls: ListenOptions[] = [];
-  // The command catches errors, including failed assertions in `check`, so this promise is awaited again below.
+  // Save the promise from `check`, and await it again after the command ends. The command catches all errors, so a
+  // failed assertion would otherwise go unnoticed.
   let checkResult = Promise.resolve();
   await wherry(["proxy", ...flags], {
     httpRelay: {
@@ -21,6 +22,7 @@ async function withProxy(flags: readonly string[], check: (handler: HttpHandler)
         listenCalls.push(options);
         checkResult = check(handler);
         await checkResult;
+        // Throwing is the way to stop the command, which would otherwise serve forever.
         throw new Error("over");
       },
     },

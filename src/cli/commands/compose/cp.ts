@@ -43,6 +43,7 @@ export function define(cli: Cli) {
       const isUpload = to.service !== undefined;
       const [local, remote] = isUpload ? [from.path, to.path] : [to.path, from.path];
       const target = await findTarget(cli, flags);
+      // "One-off" containers are those that `compose run` started.
       const oneOffs = (flags.all ? await listOneOffs(cli, target) : []).filter(
         ({ name, state }) => name === objectName(service) && state === "running",
       );

@@ -54,6 +54,8 @@ export function define(cli: Cli) {
       ...(flags.detach ? ["--detach"] : []),
       ...(flags.privileged ? ["--privileged"] : []),
     ];
+    // The Kubernetes exec API cannot set variables or the working directory. Use Docker directly if the container is on
+    // this host, and otherwise wrap the command in `sh` and `env`.
     const prefersDocker = dockerFlags.length > 0 || variables.length > 0 || flags.workdir !== undefined;
     if (prefersDocker && (await isInLocalDocker(cli, container))) {
       const line = [

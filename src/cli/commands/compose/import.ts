@@ -71,6 +71,8 @@ export function define(cli: Cli) {
       const containers = await projectContainers(cli, name);
       const target = await loadProjectFiles(cli, name, flags, containers);
       const store = new RecordStore(cli, target);
+      // The record tracks the progress of an earlier import. Its phase goes from "copying" (the volumes) to "starting"
+      // (the services) to "done", or is "reverting" while the import is being undone.
       const record = await store.read();
       const interrupt = new AbortController();
       const options: ImportOptions = {
@@ -127,7 +129,8 @@ export function define(cli: Cli) {
 }
 
 /**
- * Loads the Compose files named in the labels of the project's Docker containers, unless the flags name other files.
+ * Loads the project's Compose files. Their paths come from the flags, or else from the labels of the project's Docker
+ * containers.
  */
 async function loadProjectFiles(
   cli: Cli,
@@ -179,8 +182,8 @@ async function finishImport(
 }
 
 /**
- * Throws if services were started in Wherry while an interrupted import had copied their volumes only partly. This can
- * happen because `wherry apply` does not check for an unfinished import.
+ * Throws if the import was interrupted while copying volumes, and the services have since been started in Wherry. That
+ * can happen because `wherry apply` does not check for an unfinished import.
  */
 async function throwIfServicesStarted(cli: Cli, target: Target, { phase }: ImportRecord): Promise<void> {
   if (phase === "copying" && (await listObjects(cli, target, workloadKinds)).length > 0)

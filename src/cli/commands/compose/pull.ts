@@ -44,7 +44,8 @@ export function define(cli: Cli) {
       }
       const options = { isQuiet: flags.quiet === true, onlyMissing: flags.policy === "missing" };
       const failedImages = await pullImages(cli, await nodeDockerHosts(cli, flags.to), images, options);
-      // A pulled image replaces the image that the cluster has built for the same service.
+      // If a service was built in the cluster before, clear its recorded build, so that the next `up` uses the pulled
+      // image.
       const replaced = buildsOf(project).filter(({ image }) => images.includes(image) && !failedImages.includes(image));
       if (replaced.length > 0 && flags.to === undefined && !options.onlyMissing)
         await recordBuilds((await cli.session()).api, await locate(cli, definition), replaced, {});

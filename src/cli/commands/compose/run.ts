@@ -41,6 +41,7 @@ function runCommand() {
   return composeCommand(
     "Start a service's dependencies, run a command in a new container of the service, and exit with its exit code",
     unsupportedFlags,
+    // Free -p for --publish. In other Compose commands, -p means --project-name.
     { hasOwnP: true },
   )
     .passThroughOptions()

@@ -196,7 +196,8 @@ export function define(cli: Cli) {
       requestedServices.includes(name) ? flags.forceRecreate : flags.alwaysRecreateDeps,
     );
     const workloadsToRecreate = new Set([...workloadsOf(servicesToRecreate), ...workloadsWithNewVolumes]);
-    // Check first, so that a rejected deploy moves no tag and waits for no build.
+    // Validate the deployment before pulling or building. If it is rejected, no image tag has changed, and the user has
+    // not waited for a build.
     const hasImageWork = imagePlan.pulls.length + imagePlan.builds.length > 0;
     if (hasImageWork) await checkDeployment(cli, deployment, options);
     await printNotes();

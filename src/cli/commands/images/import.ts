@@ -20,6 +20,7 @@ export function define(cli: Cli) {
       const { files, programs, workingDirectory } = cli.env;
       const path = absolutePath(workingDirectory, file);
       if ((await files.kindOf(path)) !== "file") throw new UsageError(`${file} does not exist or is not a file`);
+      // `path` is a regular file, so this loop runs once.
       for await (const entry of files.walk(path)) {
         const read = () => decompress(programs, () => entry.read());
         const contents = await scanArchive(read()).catch((error: unknown) => {
@@ -29,8 +30,8 @@ export function define(cli: Cli) {
         for (const host of await nodeDockerHosts(cli, to)) daemons.push(await describeDaemon(host));
         for (const destination of await destinationsOf(cli, contents, daemons)) {
           const { host, images, architecture } = destination;
-          // Send the file unchanged, including its compression, unless its manifest must be rewritten for the node's
-          // platform.
+          // Send the file as is, even if it is compressed. Repack it only if the archive's manifest must be rewritten
+          // for the node's platform.
           const canSendUnchanged = replacementManifest(contents, images) === undefined;
           const size = canSendUnchanged
             ? entry.size

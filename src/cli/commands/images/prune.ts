@@ -47,7 +47,7 @@ export function define(cli: Cli) {
       if (unusedByHost.length > 0 && yes !== true && !(await isConfirmed(cli)))
         return cli.print("Nothing was removed.");
       for (const { host, ids } of unusedByHost) {
-        // Tags and workloads may have changed while the prompt was open.
+        // Check again which images are unused, because tags and workloads may have changed while the prompt was open.
         const images = (await findUnusedImages(cli, host, await referencedImages(cli))).filter(({ id }) => ids.has(id));
         let count = 0;
         for (const image of images) if (await remove(host, image)) count++;
@@ -58,8 +58,8 @@ export function define(cli: Cli) {
 }
 
 /**
- * Removes an image by its tags. Returns false, without removing the image, if Docker has a tag for it that the node did
- * not report.
+ * Removes an image by removing its tags. If Docker lists a tag that is not in `names`, keeps the image and returns
+ * false.
  */
 async function remove(host: DockerHost, { id, names }: NodeImage): Promise<boolean> {
   const tags = (await inspectImage(host, id))?.RepoTags.filter((tag) => !tag.includes("@"));
@@ -117,7 +117,10 @@ const workloadKinds = [
   cronJobKind,
 ] as const;
 
-/** Every image that a recent release ran, or that a pod or workload refers to anywhere in its spec. */
+/**
+ * Returns the images that any pod or workload spec refers to, plus the images of recent app releases, which a rollback
+ * may need.
+ */
 async function referencedImages(cli: Cli): Promise<string[]> {
   const { api } = await cli.session();
   const lists = await Promise.all(workloadKinds.map((kind) => readAnyList(api, kind, undefined, {})));

@@ -76,6 +76,8 @@ export function define(cli: Cli) {
           ignoreDaemonSets: flags.ignoreDaemonsets === true,
           deleteEmptyDirData: flags.deleteEmptydirData === true,
         });
+        // Replicated volumes must move to another node with their pods, so first make sure that an up-to-date copy
+        // exists there. `stayingVolumes` lists the volumes that do not need to move.
         const shouldCheckVolumes = dryRunSuffix === "" && plan.errors.length === 0 && flags.allowDowntime !== true;
         const { errors, stayingVolumes } = shouldCheckVolumes
           ? await prepareVolumesToLeave(cli, name, plan.toEvict, options.remainingMs)

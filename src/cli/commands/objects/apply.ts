@@ -66,6 +66,9 @@ export function define(cli: Cli) {
         error instanceof ApplyFailed ? formatError(error.cause, error.doing) : formatError(error);
       const printsObjects = (await outputFormat(cli, { output })).type === "text";
       const objectsToPrint: AnyObject[] = [];
+      // A Compose file is handled in one of two ways. In a client dry run, it is only converted to objects, which
+      // `onConverted` collects. Otherwise, `onLocated` receives the project's deployment plan, which is applied
+      // separately from the manifests.
       const convertedObjects = new Set<unknown>();
       const onConverted = (object: unknown) => void convertedObjects.add(object);
       let project: ComposeDeployment | undefined;
@@ -73,6 +76,7 @@ export function define(cli: Cli) {
       const onLocated = (deployment: ComposeDeployment) => {
         project = deployment;
       };
+      // Naming a flag here makes Compose files an error, because that flag works only with plain manifests.
       const manifestOnlyFlag = flags.prune ? "--prune" : undefined;
       const { manifests, errors: manifestErrors } = await readManifestsAndErrors(cli, {
         ...{ filename, recursive, isOffline, selector: flags.selector },
@@ -88,6 +92,8 @@ export function define(cli: Cli) {
           ? applyServerSide(cli, manifest, writeOptions, flags.forceConflicts === true)
           : applyObject(await deployContext(cli), manifest, {
               ...writeOptions,
+              // For Compose objects, which are not in `manifests`, reset any environment variable that was manually
+              // switched between `value` and `valueFrom`.
               resetsVariables: !manifests.includes(manifest),
             });
       const show = async ({ object, operation }: Applied) => {
@@ -99,7 +105,7 @@ export function define(cli: Cli) {
       const applyManifests = async () => {
         for (const manifest of manifests)
           try {
-            // Objects converted from a Compose file are only printed here, so no server is needed.
+            // Print objects converted from a Compose file directly, so that a client dry run works without a server.
             if (printsObjects && isConverted(manifest)) objectsToPrint.push(manifest.object);
             else {
               const result = await write(manifest);

@@ -66,6 +66,7 @@ export function define(cli: Cli) {
         await cli.warn(
           "Warning: Immediate deletion does not wait for confirmation that the running resource has been terminated. The resource may continue to run on the cluster indefinitely.",
         );
+      // If -f names a Compose file, `onLocated` receives its project, which is deleted separately from `targets`.
       let project: ComposeDeployment | undefined;
       const onLocated = (deployment: ComposeDeployment) => {
         project = deployment;

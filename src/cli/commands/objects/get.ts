@@ -84,6 +84,8 @@ export function define(cli: Cli) {
         withNamespace: flags.allNamespaces === true,
         showLabels: flags.showLabels === true,
         labelColumns: (flags.labelColumns ?? "").split(",").filter((label) => label !== ""),
+        // Any non-empty value requests a kind prefix. It is replaced with the real prefix, such as "pod/", for each
+        // table.
         prefix: flags.showKind === true ? "yes" : "",
         colour: useColour(cli),
       };
@@ -114,8 +116,8 @@ interface TargetFlags {
 }
 
 /**
- * Replaces each manifest's object with the one in the cluster. An object that cannot be read stays as it is in the
- * file, so that the error is reported later only if the object is selected.
+ * Replaces each manifest's object with the live object, so that -l can match the live labels. If a read fails, the
+ * object from the file is kept. The error is reported later, and only if that object matches the selector.
  */
 async function withLiveObjects({ api }: Session, manifests: readonly Manifest[]): Promise<Manifest[]> {
   const result: Manifest[] = [];
@@ -138,7 +140,8 @@ async function parseRequests(cli: Cli, args: readonly string[], flags: TargetFla
     const { namespace } = await cli.session();
     const manifests = await readManifests(cli, flags.filename, { recursive: flags.recursive === true, namespace });
     if (!flags.selector) return [...manifests];
-    // A watch needs one object, even if its labels in the cluster do not match yet. The server filters its events.
+    // For a watch, match the labels in the file, because the live object may get matching labels only later. The server
+    // applies the selector to the watch events.
     if (flags.watch === true || flags.watchOnly === true) return filterManifests(manifests, flags.selector);
     return filterManifests(await withLiveObjects(await cli.session(), manifests), flags.selector);
   }
@@ -203,8 +206,8 @@ function sortedBy<T>(items: readonly T[], path: string, objectOf: (item: T) => u
 }
 
 /**
- * Runs every request and collects the failures. The returned `finish` function prints the failures and fails the
- * command; call it after printing the results.
+ * Runs every request and collects the results and the failures. After printing the results, call the returned
+ * `reportFailures`, which prints any failures and then makes the command exit with 1.
  */
 async function readEach<T>(
   cli: Cli,

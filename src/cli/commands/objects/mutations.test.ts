@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import { type Responder, wherry } from "../../cluster.test_support.ts";
 
-/** A stateless server that echoes each created or patched object. */
+/** A stateless fake server. It echoes the body of a POST, and responds to any GET or PATCH with a fixed Deployment. */
 const echo: Responder = ({ method, body, path }) => {
   if (method === "POST") return body;
   if (method === "PATCH" || method === "GET") return { apiVersion: "apps/v1", kind: "Deployment", ...deployment(path) };

@@ -84,7 +84,10 @@ async function selectWithRetry(
   }
 }
 
-/** Resolves to the last observed state of the object, or undefined if --for=delete never found it. */
+/**
+ * Waits for the condition, and returns the object's last observed state. With --for=delete, returns undefined if the
+ * object was already gone.
+ */
 async function waitFor(
   cli: Cli,
   target: SelectedObject,

@@ -101,7 +101,8 @@ export async function copyIn(
       }
       yield tarEnd;
     } catch (error) {
-      // Returning closes standard input, which makes tar in the container exit. The error is rethrown below.
+      // Save the error and end the stream normally. That closes tar's standard input, so tar exits. The error is
+      // rethrown below.
       failure = error;
     }
   }
@@ -116,10 +117,13 @@ export async function copyIn(
   if (failure !== undefined) throw failure;
 }
 
-/** An archive entry. `relativeParts` is its path relative to the copied path, split at "/". No part is "..". */
+/**
+ * An archive entry. `relativeParts` holds the segments of its path, relative to the source of the copy. No segment is
+ * "..".
+ */
 export type CopiedEntry = ReadEntry & {
   readonly relativeParts: readonly string[];
-  /** Set for a hard link: the `relativeParts` of the earlier entry that it links to. */
+  /** The `relativeParts` of the earlier entry that this entry links to. Set only for hard links. */
   readonly original?: readonly string[];
 };
 
@@ -168,8 +172,8 @@ export async function copyOut(
 }
 
 /**
- * Runs tar in the container, and throws if it fails. Exit codes 126 and 127 mean that tar is missing, so an explanation
- * is printed for them.
+ * Runs tar in the container, and throws if it fails. Also prints an explanation if the container has no usable tar
+ * (exit code 126 or 127).
  */
 export async function runTar(
   cli: Cli,

@@ -83,8 +83,7 @@ type DebugContainer = { readonly namespace: string; readonly pod: string; readon
 type Report = (line: string) => Promise<void>;
 
 /**
- * Adds an ephemeral debug container to a pod. Ephemeral containers cannot be removed from the spec, and stop with the
- * pod.
+ * Adds an ephemeral debug container to a pod. The container cannot be removed later, but it stops when the pod stops.
  */
 async function debugPod(
   cli: Cli,

@@ -78,7 +78,8 @@ export function define(cli: Cli) {
       const printLog = async (source: Source) => {
         const stream = await api.stream(requestFor(source));
         const isRaw = !prefixed && (allSources.length === 1 || flags.follow !== true);
-        // Copy raw bytes, unless lines need a prefix or several streams could interleave within a line.
+        // Copy raw bytes where possible. Print line by line if each line needs a prefix, or if concurrent streams could
+        // otherwise be mixed within a line.
         if (isRaw) for await (const chunk of stream) await cli.env.terminal.write(chunk);
         else {
           const prefix = prefixed ? `[pod/${source.pod.metadata.name}/${source.container}] ` : "";

@@ -22,9 +22,10 @@ const respond: Responder = ({ path }) => {
 };
 
 /**
- * Fakes a local TCP server and a pod. A client connects twice to the first port that is opened, and sends `request`. On
- * the first connection, the pod responds with `frames`. The second connection fails with 404, as if the pod had been
- * deleted. If `clientDisconnects` is set, writes to the client fail.
+ * Fakes a local TCP server, a client and a pod. As soon as the command listens on a port, the client makes two
+ * connections in turn and sends `request` on each. The pod responds to the first with `frames`. The second fails with
+ * 404, as if the pod had been deleted, which ends the command. If `clientDisconnects` is set, writes to the client
+ * fail.
  */
 function fakeNetwork(
   request: string,

@@ -71,8 +71,8 @@ export function define(cli: Cli) {
 }
 
 /**
- * Returns a deploy context that strips control characters from messages, because they can quote a stored release, which
- * users can edit.
+ * Returns a deploy context that strips control characters from messages. Messages can quote stored release data, which
+ * other users can edit.
  */
 async function printableContext(cli: Cli): Promise<DeployContext> {
   const context = await deployContext(cli);

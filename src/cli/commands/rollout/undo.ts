@@ -35,8 +35,8 @@ export function define(cli: Cli) {
         const operation = `skipped rollback (current template already matches revision ${target.number})`;
         return printChange(cli, anyObject(object), operation, { output, dryRun });
       }
-      // A Compose service's secrets, configs and copied files are updated in place, so rolling back the pod template
-      // does not restore their old contents. Warn if they have changed.
+      // Warn if a Compose service's secrets, configs or copied files have changed since the target revision. They are
+      // updated in place, so rolling back the pod template does not restore their old contents.
       const filesOf = ({ metadata }: RolloutRevision["template"]) => metadata?.annotations?.[filesAnnotation];
       if (filesOf(target.template) !== undefined && filesOf(target.template) !== filesOf(object.spec.template))
         await cli.warn(

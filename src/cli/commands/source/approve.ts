@@ -17,6 +17,7 @@ export function define(cli: Cli) {
       "\nRead the hazards first, with wherry source show. The approval covers only those hazards, and only this commit.\n\nExamples:\n  wherry source approve shop 4f2a9c1",
     )
     .action(async (name, commit, flags) => {
+      // A hazard is a risky change, such as data loss. A commit with hazards is not applied until a user approves them.
       const hazards = (await requestSource(cli, "GET", [name])).status.error?.hazards ?? [];
       const request: Approval = { commit, hazards: hazards.map(({ id }) => id), takeOver: flags.takeOver };
       const source = await requestSource(cli, "POST", [name, "approve"], request);

@@ -37,8 +37,10 @@ export function define(cli: Cli) {
       const body = {
         token: await readSecretFile(cli, tokenFile),
         ca: await readSecretFile(cli, caFile),
+        // Forgejo has the same API as Gitea.
         provider: provider === "forgejo" ? "gitea" : provider,
         apiUrl,
+        // GitHub's API calls the name of a status its "context".
         context: statusName,
       };
       const path = [name, "commit-status"];

@@ -12,6 +12,7 @@ export function define(cli: Cli) {
     .action(async (name, { follow }) => {
       const reader = new BuildLogReader(cli, name);
       for (;;) {
+        // `build` identifies the build, and is "" if there has been none.
         const { build, text, isRunning } = await reader.next();
         if (build === "") return cli.warn(`source/${name} has not built an image yet`);
         if (text !== "") await cli.print(text);

@@ -34,7 +34,8 @@ export function define(cli: Cli) {
         throw new UsageError("nothing to change: give at least one setting, such as --ref");
       const source = await requestSource(cli, "PATCH", [name], change);
       if (flags.output === undefined) await cli.print(`source/${name} configured`);
-      // If the change does not affect what is deployed, a commit that is waiting for approval is not an error.
+      // A commit that is waiting for approval normally makes this command fail. Tolerate it if the changed settings do
+      // not affect what is deployed.
       const mayWait = Object.entries(change).every(
         ([key, value]) => value === undefined || nonDeploymentSettings.includes(key),
       );

@@ -32,6 +32,7 @@ export function define(cli: Cli) {
       const volume = await namedVolume(cli, cluster.client, claim);
       const { name } = volume.metadata;
       if (node === undefined) {
+        // Handle --cancel. An adoption puts a "hold" on the volume, which keeps its pods stopped until it is released.
         await releaseHold(cluster, name, "adopt");
         return cli.print(`volume "${claim}" ${holdOf(volume) === undefined ? "is not held" : "released"}`);
       }

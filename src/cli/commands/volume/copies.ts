@@ -42,6 +42,7 @@ export function define(cli: Cli) {
     });
 }
 
+/** Formats one row per copy. The epoch is a counter that increases whenever the volume changes nodes. */
 function formatTable(copies: readonly CopyRow[]): string {
   const rows = copies.map(({ volume, node, kind, epoch = "-", snapshot = "-", ageMs, path = "-" }) =>
     [volume, node, kind, epoch, ageMs === undefined ? "-" : humanDuration(ageMs), snapshot, path].join("\t"),

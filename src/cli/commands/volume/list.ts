@@ -34,6 +34,7 @@ export function define(cli: Cli) {
       else if (volumes.length === 0) await cli.warn(`No volumes found${namespaceHint}.`);
       else await cli.print(volumeTable(volumes, namespace === undefined, cluster.clock.now()));
       for (const warning of warnings) await cli.warn(printable(`Warning: ${warning}`));
+      // A "hold" keeps a volume's pods stopped during an operation such as a move or a restore.
       for (const { name, claim = `pv/${name}`, hold } of volumes)
         if (hold !== undefined && output !== "json") await cli.warn(printable(`${claim}: ${hold.message}`));
     });

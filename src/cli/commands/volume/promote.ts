@@ -42,6 +42,10 @@ export function define(cli: Cli) {
     });
 }
 
+/**
+ * Describes the data from which a volume will continue. The kind "data" is a writable volume that the node already has,
+ * and "copy" is its standby copy. The epoch is a counter that increases whenever the volume changes nodes.
+ */
 function describeSource({ source }: Promotion["members"][number], node: string, nowMs: number): string {
   if (source.kind === "data")
     return `The volume continues from the data that ${node} held in epoch ${source.epoch ?? "unknown"}.`;
@@ -54,6 +58,8 @@ function describeConsequences(
   { volume, record, node, members, mixingRisk, holderResponds }: Promotion,
   nowMs: number,
 ): string[] {
+  // `holder` is the node that currently serves the volume. `armed` means that this node stops writing when its lease
+  // expires. `mixingRisk` is set if the promoted volumes (`members`) would have data from different points in time.
   const { holder, armed, state, reason } = record;
   const otherVolumeTitles = members.slice(1).map(titleOf).join(", ");
   const lines = [
@@ -66,6 +72,7 @@ function describeConsequences(
   if (mixingRisk !== undefined) lines.push(`Warning: ${mixingRisk}. Check the application's data afterwards.`);
   else if (otherVolumeTitles !== "")
     lines.push(`Also promoting ${otherVolumeTitles} from the same instant, which the same workload uses.`);
+  // A volume's "hold" records the unfinished operation for which its pods are stopped.
   if (node !== holder && members.some((member) => holdOf(member.volume)?.operation === "rollback"))
     lines.push("The unfinished rollback is cancelled.");
   if (state === "Behind" && reason !== undefined) lines.push(`The volume is Behind: ${reason}`);

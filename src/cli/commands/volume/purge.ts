@@ -19,6 +19,7 @@ export function define(cli: Cli) {
     .option("-y, --yes", "Do not ask for confirmation")
     .addHelpText("after", "\nExamples:\n  wherry volume purge namespace shop\n  wherry volume purge --all --yes")
     .action(async (type, name, { id, all, yes }) => {
+      // Require either --all or a specific deletion, but not both.
       if ((all === true) === (type !== undefined || id !== undefined))
         throw new UsageError('give either "namespace NAME", "pvc NAME" or --id, or else --all');
       const subject = type === undefined ? undefined : await parseSubject(cli, type, name);
@@ -44,6 +45,7 @@ export function define(cli: Cli) {
         await purgeDeletion(cluster, deletion);
         await cli.print(`${deletion.kind}/${deletion.name} purged (${deletion.id})`);
       }
+      // If some of a deletion's data was not found, that data may be on an unreachable node.
       const dataMayRemain = all || matchingDeletions.some(lacksData);
       if (trash.unreachable.size > 0 && dataMayRemain)
         throw new Error(

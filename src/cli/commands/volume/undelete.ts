@@ -24,6 +24,7 @@ export function define(cli: Cli) {
       "\nExamples:\n  wherry undelete --list\n  wherry undelete namespace shop\n  wherry undelete pvc data-db-0 -n shop --replace",
     )
     .action(async (type, name, { list, output, id, replace, partial, allowMixed, ...namespaceOnlyFlags }) => {
+      // These two flags are valid only when undeleting a whole namespace.
       const namespaceOnlyFlag = namespaceOnlyFlags.allowNewUsers
         ? "--allow-new-users"
         : namespaceOnlyFlags.allowSecondWriter && "--allow-second-writer";

@@ -45,6 +45,7 @@ export function define(cli: Cli) {
       for (const { kind, namespace, name } of await selectObjects(cli, args, "autoscale", flags)) {
         if (kind.scale === undefined && kind.subresources?.some((part) => part.name === "scale") !== true)
           throw new UsageError(`cannot autoscale a ${kind.kind}: it has no replicas`);
+        // Check that the workload exists.
         await api.json({ method: "GET", path: resourcePath(kind, namespace, name) });
         const spec = {
           maxReplicas: max,

@@ -75,7 +75,8 @@ Examples:
       const declared = exposedPorts(object, flags.port, flags.protocol);
       const ports = declared.length > 0 ? declared : await composeImagePorts(cli, object);
       if (ports.length === 0) throw new UsageError("couldn't find port via --port flag or introspection: give --port");
-      // Validate the port before creating anything.
+      // Check that the Ingress has a port to route to before creating anything. This call throws if there is no clear
+      // choice.
       if (flags.host !== undefined) httpPort(`${kind.kind} ${name}`, ports, flags.port);
       const target = flags.targetPort === undefined ? undefined : portOrName(flags.targetPort);
       const labels = flags.labels === undefined ? object.metadata?.labels : parseLabels(flags.labels);

@@ -35,8 +35,10 @@ export function define(cli: Cli) {
         const path = resourcePath(kind, namespace, name);
         try {
           const object = anyObject(await api.json({ method: "GET", path }));
-          // The resourceVersion makes the write fail if another client scales the object after the check.
+          // With --current-replicas, the patch includes the resourceVersion, so that it fails if another client has
+          // scaled the object in the meantime.
           let precondition = {};
+          // As in kubectl, --current-replicas=-1 disables the check.
           if (currentReplicas !== undefined && currentReplicas !== -1) {
             const scale = anyObject(await api.json({ method: "GET", path: `${path}/scale` }));
             // Safe cast: the subresource returns a Scale.
@@ -67,7 +69,8 @@ export function define(cli: Cli) {
 async function warnAboutDataLoss(cli: Cli, object: AnyObject, replicas: number): Promise<void> {
   const { api } = await cli.session();
   const { namespace, labels } = object.metadata ?? {};
-  // A user who may scale might not be allowed to list claims. In that case, continue as if there were no claims.
+  // Permission to scale does not imply permission to list claims. If listing fails, continue as if there were no
+  // claims.
   const claims =
     replicas > 1 && labels?.[composeProjectLabel] !== undefined
       ? await readList(api, persistentVolumeClaimKind, namespace, { labelSelector: imageVolumeKey }).catch(() => [])

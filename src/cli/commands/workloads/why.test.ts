@@ -39,7 +39,10 @@ const pod = {
     ],
   },
 };
-/** The event history of a Deployment that was deleted two days ago. */
+/**
+ * The event history of the Deployment "till", which was deleted two days ago. The second event belongs to another
+ * application, "till-front".
+ */
 const history = {
   items: [
     {

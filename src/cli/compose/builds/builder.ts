@@ -1,4 +1,6 @@
-/** Builds for the Compose commands: in the cluster if that is possible, and otherwise with the local Docker. */
+/**
+ * Builds images for the Compose commands. The build runs in the cluster if possible, and otherwise in the local Docker.
+ */
 import { Option } from "@commander-js/extra-typings";
 import { BuildFailed } from "../../../additions/builds/protocol.ts";
 import type { ServiceBuild } from "../../../additions/compose/service_builds.ts";
@@ -21,7 +23,7 @@ export interface BuilderFlags {
   readonly quietBuild?: boolean | undefined;
 }
 
-/** Builds the images, and records them for later commands. Returns the log if the cluster has built them. */
+/** Builds the images, and records them for later commands. Returns the build log if the build ran in the cluster. */
 export async function buildAndRecord(
   cli: Cli,
   deployment: ComposeDeployment,
@@ -64,7 +66,8 @@ async function tryCluster(
 function reasonInFiles({ project, images }: ComposeDeployment, builds: readonly ServiceBuild[]): string | undefined {
   const remote = builds.find((build) => remoteContextOf(build) !== undefined);
   if (remote !== undefined) return `a context of ${remote.service} is a URL`;
-  // A script may push or run the tag, unless the service has already been moved to the cluster's builder.
+  // If a service sets `image`, prefer the local Docker, because the user's scripts may push or run that tag. This does
+  // not apply if the service already uses an image that the cluster built.
   const named = builds.find(({ service }) => project.services[service]?.image && images[service] === undefined);
   return (
     named &&

@@ -19,7 +19,7 @@ export async function buildInCluster(
   builds: readonly ServiceBuild[],
   isQuiet = false,
 ): Promise<BuiltServices> {
-  // The project's other images may be the base images of these builds.
+  // Also pass the images that are not being rebuilt, because these builds may use them as base images.
   const existingImages = { ...images };
   for (const { service } of builds) delete existingImages[service];
   try {

@@ -1,6 +1,6 @@
 /**
- * Remembers which image was built for each service. Docker Compose moves a tag for this purpose, but the images that
- * the cluster builds have immutable names.
+ * Remembers which image was built for each service. Docker Compose does not need such a list, because each build
+ * updates the service's tag. Images built in the cluster have immutable names instead.
  */
 import { z } from "zod";
 import { builtImagePrefix } from "../../../additions/builds/image_name.ts";
@@ -18,11 +18,14 @@ import { fieldOf } from "../../../lib/record.ts";
 
 const Entry = z.object({
   service: z.string(),
-  /** The tag that Docker Compose would have moved. */
+  /** The tag that Docker Compose would give the service's image. */
   tag: z.string(),
-  /** Undefined if Docker has built or pulled the tag itself. */
+  /** The image that the cluster built. Undefined if Docker built or pulled the image under `tag` instead. */
   built: BuiltImage.optional(),
-  /** The image that was deployed at the time of the build, or "" if none was. Unset once the build is deployed. */
+  /**
+   * The image that was deployed when this build ran, or "" if there was none. The field is removed once this build is
+   * deployed.
+   */
   replaces: z.string().optional(),
 });
 type Entry = z.infer<typeof Entry>;
@@ -31,14 +34,17 @@ type TaggedService = Pick<ServiceBuild, "service" | "image">;
 export interface BuildHistory {
   /** Newest first. */
   readonly entries: readonly Entry[];
-  /** The service's image in the last deploy from any entry point, including rollbacks. */
+  /** Returns the service's image in the last deploy or rollback, whether that came from the CLI, the console or Git. */
   deployedImage(service: string): string | undefined;
 }
 
 const historyKey = "builds.json";
 const maxEntriesPerService = 6;
 
-/** The ConfigMap has no project label, so it outlives `down`. The images that it names are not garbage-collected. */
+/**
+ * The name of the ConfigMap that stores the history. It has no project label, so `compose down` does not delete it. The
+ * images in the history are not garbage-collected.
+ */
 const configMapName = ({ name }: ProjectName) => `wherry-builds.${objectName(name)}`;
 const pathOf = (project: ProjectName) => resourcePath(configMapKind, project.namespace, configMapName(project));
 
@@ -63,8 +69,8 @@ function parseEntries(json: unknown): Entry[] {
 }
 
 /**
- * Returns the cluster-built image that the service runs unless it is built again, or undefined if it runs its tag.
- * The last build or the last deploy decides, whichever came later.
+ * Returns the cluster-built image that the service should run, or undefined if it should run its Docker tag. The image
+ * comes from the last build or the last deploy, whichever is more recent.
  */
 function currentImage(history: BuildHistory, { service, image: tag }: TaggedService) {
   const entries = history.entries.filter((entry) => entry.service === service);
@@ -82,7 +88,7 @@ export function currentImages(history: BuildHistory, services: readonly TaggedSe
   return Object.fromEntries(pairs.flatMap(([service, image]) => (image === undefined ? [] : [[service, image]])));
 }
 
-/** Makes the next `up` use the new images. A service that is not in `images` goes back to its tag. */
+/** Makes the next `up` use the new images. A service without an entry in `images` uses its Docker tag again. */
 export function recordBuilds(
   api: RestClient,
   project: ProjectName,
@@ -104,8 +110,8 @@ export function recordBuilds(
 }
 
 /**
- * Marks the builds that are now deployed. Call this after a deploy. Otherwise, `up` would bring back a build that a
- * later rollback has replaced.
+ * Marks the builds that are now deployed. Call this after a deploy. An unmarked build would look pending again after a
+ * rollback, and the next `up` would redeploy it.
  */
 export function markDeployedBuilds(api: RestClient, project: ProjectName): Promise<void> {
   return update(api, project, ({ entries, deployedImage }) =>
@@ -116,8 +122,8 @@ export function markDeployedBuilds(api: RestClient, project: ProjectName): Promi
 }
 
 /**
- * Moves each service's current image to the front of the history. Call this before services are removed, because
- * afterwards nothing shows that a rollback has replaced the newest build.
+ * Moves each service's current image to the front of the history. Call this before services are removed. After a
+ * rollback, the current image is not the newest build, and removing the service would lose that information.
  */
 export function rememberCurrentImages(api: RestClient, project: ProjectName): Promise<void> {
   return update(api, project, (history) =>

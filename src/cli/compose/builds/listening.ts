@@ -1,4 +1,7 @@
-/** Finds the built services that respond on their declared port, so that a rolling update can wait for that port. */
+/**
+ * Finds out which services with a built image really listen on their declared port, so that a rolling update can safely
+ * wait for that port.
+ */
 
 import type { Bundle } from "../../../additions/deploy/bundle.ts";
 import type { Manifest } from "../../../additions/deploy/manifest.ts";
@@ -30,7 +33,10 @@ export async function findListeningWorkloads(
   return (await Promise.all(checks)).flat();
 }
 
-/** Uses the pod's proxy, because a port-forward also reaches a listener on loopback, which a probe does not. */
+/**
+ * Sends a request through the pod's `proxy` subresource. A port-forward would be misleading: it also reaches a server
+ * that listens only on loopback, where a probe would fail.
+ */
 async function respondsToHttp(cli: Cli, { pod: { metadata } }: Container, port: number): Promise<boolean> {
   const { api } = await cli.session();
   const path = `${resourcePath(podKind, metadata.namespace, metadata.name)}:${port}/proxy/`;

@@ -34,7 +34,10 @@ export async function canBuildLocally(cli: Cli): Promise<boolean> {
   return (await reachableHosts(cli)).length > 0;
 }
 
-/** Passes a secret by reference, because other users of the host can read a command line. */
+/**
+ * Returns flags that name the secret's file or environment variable. The value is never passed, because other users of
+ * the host can read command lines.
+ */
 function secretFlags(cli: Cli, secret: BuildSecret): string[] {
   if ("file" in secret) return ["--secret", `id=${secret.id},src=${secret.file}`];
   if ("problem" in secret) throw new Error(`the build secret ${secret.id} has no value: ${secret.problem}`);

@@ -1,4 +1,4 @@
-/** Selects the builds that a command needs. Pure. */
+/** Selects the image builds that a Compose command needs. This module does no I/O. */
 import type { Project } from "../../../additions/compose/project.ts";
 import { type ServiceBuild, serviceBuilds } from "../../../additions/compose/service_builds.ts";
 import { servicePrefix } from "../../../additions/deploy/builds/prepare.ts";
@@ -10,7 +10,10 @@ export function buildsOf(project: Project): ServiceBuild[] {
   return serviceBuilds({ project, specs });
 }
 
-/** Returns the builds of `services`, each after the builds that its `service:` contexts name. */
+/**
+ * Returns the builds of `services` and of their base images, with the base images first. A build names a base image as
+ * `service:NAME` in `additional_contexts`.
+ */
 export function withBaseBuilds(builds: readonly ServiceBuild[], services: readonly string[]): ServiceBuild[] {
   const unvisited = new Map(builds.map((build) => [build.service, build]));
   const visit = (service: string): ServiceBuild[] => {

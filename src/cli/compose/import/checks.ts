@@ -1,4 +1,7 @@
-/** The checks that run before an import. Each adds what it finds to `Findings`, and changes nothing. */
+/**
+ * The checks that run before `wherry compose import` moves a project from Docker Compose to Wherry. Each check only
+ * adds its results to `Findings`.
+ */
 
 import { imageOf } from "../../../additions/compose/container.ts";
 import { projectLabel } from "../../../additions/compose/context.ts";
@@ -64,7 +67,7 @@ export function namedVolumes(fullProject: Project) {
 
 /**
  * Checks that each image name still refers to the image that the containers run, because a newer image could migrate
- * the data.
+ * the data. Returns the tags to create for built images that lack the expected name.
  */
 export async function checkImages(
   cli: Cli,

@@ -9,8 +9,8 @@ const directories = { read: async () => ({ kind: "directory", files: [] }) as co
 const [firstVolumeId, secondVolumeId] = ["a".repeat(64), "b".repeat(64)];
 
 /**
- * Plans the volume copies for the Compose file `text`. Each of `lines` describes an existing container and its mount as
- * "SERVICE REPLICA SOURCE TARGET". A source that starts with a slash is a bind mount.
+ * Plans the volume copies for the Compose file `text`. Each of `containerLines` describes an existing container and its
+ * mount as "SERVICE REPLICA SOURCE TARGET". A source that starts with a slash is a bind mount.
  */
 async function plan(text: string, ...lines: string[]) {
   const project = await readProject([{ path: "/shop/compose.yaml", text }], { environment: {}, profiles: [], files });

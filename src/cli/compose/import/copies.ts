@@ -31,7 +31,7 @@ const normalizePath = (path: string) =>
 
 /**
  * Plans the copies from the containers' actual mounts, because the Compose file may have changed since the containers
- * were created. `declaredCopies` are for the file's named volumes, including volumes that are not currently mounted.
+ * were created. `declaredCopies` has an entry for each named volume in the file, even if the volume is not mounted.
  */
 export function planCopies(
   containers: readonly Pick<DockerContainer, "name" | "service" | "number" | "mounts">[],
@@ -68,6 +68,7 @@ export function planCopies(
           volume,
           to: {
             workload: workloadName,
+            // For a sidecar, the path is prefixed with the container's name.
             path: workloadName === containerName ? path : `${containerName}:${path}`,
             replica: number,
           },

@@ -112,8 +112,8 @@ export async function dockerContainers(cli: Cli, filter: string, host?: DockerHo
 }
 
 /**
- * Lists the project's containers. Only containers that Compose created have the container-number label. The project
- * label is not enough, because any container inherits it from an image that Compose built.
+ * Lists the project's containers. It filters by the container-number label, which only Compose sets. The project label
+ * is not enough: Compose also sets it on built images, and every container of such an image inherits it.
  */
 export const projectContainers = async (cli: Cli, project: string, host?: DockerHost) =>
   (await dockerContainers(cli, `label=${composeLabel("container-number")}`, host)).filter(

@@ -29,8 +29,8 @@ export interface PlanOptions {
   readonly host: Host;
   readonly allow: readonly string[] | undefined;
   /**
-   * The record of an earlier import of the same containers. It has their original restart policies, which that import
-   * changed.
+   * The record of an earlier import of the same containers. That import changed their restart policies, and the record
+   * holds the original values.
    */
   readonly earlier: ImportRecord | undefined;
 }

@@ -57,14 +57,14 @@ const capabilities = (list: Maybe<readonly string[]>) =>
   sortedUnique(list?.map((entry) => entry.toUpperCase().replace("CAP_", "")));
 const normalizePath = (path: string) => path.replaceAll(/\/+/g, "/").replace(/(?<=.)\/$/, "");
 /**
- * Normalizes a network, PID or IPC mode for comparison. Docker stores a container ID where the file has "service:NAME",
- * and its own default where the file has no value.
+ * Normalizes a network, PID or IPC mode for comparison. If the file says "service:NAME", Docker stores a container ID.
+ * If the file has no value, Docker stores its default.
  */
 const normalizeMode = (mode: Maybe<string>) =>
   /^(service|container):/.test(mode ?? "") ? "shared" : mode === "host" ? mode : "";
 /**
- * Formats a port mapping for comparison. Only the first port of a range is used, because the file's parsed long form
- * has only the first port.
+ * Formats a port mapping for comparison. A range of published ports is reduced to its first port, because the Compose
+ * parser keeps only that port.
  */
 const formatPort = (ip: Maybe<string>, published: Maybe<string | number>, target: string) =>
   `${ip || "0.0.0.0"}:${Number.parseInt(String(published), 10) || "any"}->${target}`;

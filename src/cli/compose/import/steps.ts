@@ -39,11 +39,13 @@ export async function performImport(originalCli: Cli, store: RecordStore, plan: 
     phase: "copying",
     containers: containers.map(({ id, name, restart, isRunning, startedAt }) => ({
       ...{ id, name, isRunning, startedAt },
+      // If an earlier import set the restart policy to "no", keep the original policy from that import's record.
       restart:
         (restart === "no" && options.earlier?.containers.find((candidate) => candidate.id === id)?.restart) || restart,
     })),
     claims: plan.claims.map(({ metadata }) => metadata?.name ?? ""),
     copies: plan.copies.length,
+    // The workloads that must become healthy for the import to succeed.
     expected: [...plan.expected],
   };
   await ensureNamespace(cli, deployment);
@@ -144,8 +146,8 @@ export async function startServices(
 
 /** Removes what the import created, and puts the original containers back as they were. */
 export async function revertImport(cli: Cli, store: RecordStore, target: Target, record: ImportRecord): Promise<void> {
-  // In the "copying" phase Wherry has no pods to remove, so the Docker containers can be restarted even if the cluster
-  // is down.
+  // In the "copying" phase, Wherry has no pods to remove. A failed write is then ignored unless it is a conflict, so
+  // that the Docker containers are restarted even if the cluster is down.
   const hasPods = record.phase !== "copying";
   await store.write({ ...record, phase: "reverting" }).catch((error: unknown) => {
     if (hasPods || isConflict(error)) throw error;

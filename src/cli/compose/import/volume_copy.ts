@@ -32,7 +32,7 @@ const bindTimeoutMs = 60_000;
 export interface EmptyVolume {
   readonly copy: SizedCopy;
   readonly directory: string;
-  /** The name of the new Docker volume, if the copy is of an image's VOLUME. */
+  /** The name of the new Docker volume. Set only for a path that the image declares as a VOLUME. */
   readonly dockerVolume?: string;
 }
 
@@ -65,6 +65,7 @@ export async function createVolumes(cli: Cli, plan: ImportPlan, { nodeName, data
     return readObject(api, persistentVolumeKind, undefined, volumeName);
   };
   const { client } = await volumeCluster(cli);
+  // A "slot" is the ID of the replica that uses a volume. Slots sort by creation time, so they start with a timestamp.
   const slotPrefix = Math.floor(clock.now()).toString(36);
   const created: EmptyVolume[] = [];
   for (const copy of plan.copies) {
@@ -129,7 +130,7 @@ export async function discardVolumes(cli: Cli, target: Target, claimNames: reado
   const { api } = await cli.session();
   const context = await composeContext(cli);
   await remove(context, { namespace, project: target.name, volumes: true });
-  // `remove` skips external volumes. Delete them here, because they are only copies that this import created.
+  // `performRemoval` skips external volumes. Delete them here, because they are only copies that this import created.
   for (const name of await importedClaims(cli, target, claimNames)) {
     await removeAndWait(context, { kind: persistentVolumeClaimKind, namespace, name });
     await reportStep(cli, "Volume", name, "Removed");
@@ -141,6 +142,7 @@ export async function discardVolumes(cli: Cli, target: Target, claimNames: reado
   })) {
     if (imageVolumeOf(volume)?.namespace !== namespace || volume.spec.claimRef?.uid) continue;
     const volumeRef = { kind: persistentVolumeKind, namespace: undefined, name: volume.metadata.name };
+    // A grace period of -1 means the default.
     await deleteObject(cli, volumeRef, { grace: -1, cascade: "background", dryRun: "none" });
   }
 }

@@ -83,6 +83,7 @@ export function oneOffPod(workload: AnyObject, service: string, overrides: Overr
     ...serviceSettings,
     ...(isOverridden ? { noEntrypoint: lacksEntrypoint && command.length === 0 } : {}),
     ...(overrides.user === undefined ? {} : { user: overrides.user }),
+    // `fill` lists the mounts that are filled with the image's files when they are empty, as Docker does for volumes.
     fill: [
       ...(serviceSettings.fill ?? []).filter((path) => !extraMounts.some((item) => item.path === path)),
       ...extraMounts.filter(({ source }) => !source.hostPath).map(({ path }) => path),
@@ -163,8 +164,8 @@ export function oneOffPod(workload: AnyObject, service: string, overrides: Overr
 }
 
 /**
- * Builds a NetworkPolicy for the `compose run` pod from the service's policy, which does not select that pod. Only
- * published ports are open to all sources.
+ * Copies the service's NetworkPolicy for the `compose run` pod, because the original does not select that pod. Only the
+ * pod's published ports are open to all sources.
  */
 export function oneOffPolicy(policy: AnyObject, { name, ports }: Pick<Overrides, "name" | "ports">): AnyObject {
   const rules = [fieldOf(policy, "spec", "ingress") ?? []].flat().filter((rule) => fieldOf(rule, "from"));

@@ -77,7 +77,10 @@ export async function prepareRun(cli: Cli, target: DefinedTarget, project: Proje
   return pod;
 }
 
-/** Works out what to deploy and what the pod mounts, without changing anything. Throws if there is a hazard. */
+/**
+ * Works out what to deploy and what the pod mounts, without changing anything. Throws if there is a hazard (a risky
+ * change) that the user has not accepted with --allow.
+ */
 async function planRun(cli: Cli, fullDeployment: ComposeDeployment, request: RunRequest) {
   const { target, project } = fullDeployment;
   const { service, allow } = request;
@@ -116,8 +119,8 @@ async function planRun(cli: Cli, fullDeployment: ComposeDeployment, request: Run
   const ports = networkPolicy !== undefined && isolates(networkPolicy.object, "Egress") ? [] : request.ports;
   const needsThisHost = request.volumes.some(({ type }) => type === "bind") || ports.some(hasHostIp);
   const node = needsThisHost ? await localNodeName(cli) : undefined;
-  // Collect the project's mounts from both the Compose file and the record of the last deployment. The file omits
-  // disabled services, and the record omits services that were never deployed.
+  // Collect the project's mounts from both the Compose file and the record of the last deployment. Neither is complete:
+  // the parsed file lacks disabled services, and the record lacks services that were never deployed.
   const knownMounts = [
     ...keepData(observed, fullDeployment.bundle).bundle.services,
     ...(plan.record?.services ?? []),

@@ -94,9 +94,9 @@ export const awaitStarted = (cli: Cli, oneOff: OneOff, signal: AbortSignal) =>
   untilStarted(cli, oneOff, signal, async (container) => (container.state === "created" ? undefined : container));
 
 /**
- * Attaches to the container, or returns undefined if the container is not ready for that yet. The node reports an
- * unready container in the stream's first message, so this function briefly waits for that message. It must check
- * before stdin is forwarded, because input that is sent on a failed connection is lost.
+ * Attaches to the container, or returns undefined if attaching is not possible yet. The node reports that error in the
+ * stream's first message, so this function briefly waits for the message. Stdin is forwarded only afterwards, because
+ * input sent on a failed connection is lost.
  */
 async function tryAttach(cli: Cli, { namespace, name, container }: OneOff, options: StreamOptions) {
   const { api } = await cli.session();

@@ -29,8 +29,8 @@ export class AccountKey {
   }
 
   /**
-   * Signs a request body. If `payload` is undefined, the request is a POST-as-GET. If `account` is undefined, the JWK
-   * identifies the signer.
+   * Signs a request body. If `payload` is undefined, the request is a POST-as-GET. If `accountUrl` is undefined, the
+   * request identifies the signer by its public key (JWK).
    */
   signRequest(url: string, nonce: string, account: string | undefined, payload: object | undefined): string {
     const identity = account === undefined ? { jwk: this.#jwk } : { kid: account };

@@ -13,11 +13,12 @@ const Backoff = z.object({
   /** "refused": the CA rejected the request, which counts against its rate limits. "failed": anything else. */
   kind: z.enum(["refused", "failed"]),
   message: z.string(),
+  // The number of consecutive failures of this kind.
   count: z.number(),
   notBeforeMs: z.number(),
   /**
-   * The retry tokens that have already triggered an attempt. A retry token comes from an Ingress's retry annotation,
-   * which a user changes to end the back-off early.
+   * The retry tokens that have already been used. A user can end a back-off early by setting an Ingress's retry
+   * annotation to a new value. Each value produces one token, which allows one attempt.
    */
   retryTokens: z.array(z.string()),
 });
@@ -50,11 +51,14 @@ export function nextBackoff(
   const count = before?.kind === kind ? before.count + 1 : 1;
   const { firstMs, maxMs } = delays[kind];
   const delayMs = Math.max(backoffDelayMs(count - 1, firstMs, maxMs), Math.min(retryAfterMs, maxRetryAfterMs));
-  // Retain the retry tokens of other Ingresses, which may share the host.
+  // Keep the last 20 earlier tokens as well, because they may belong to other Ingresses that share the hostname.
   const otherTokens = (before?.retryTokens ?? []).filter((token) => !retryTokens.includes(token)).slice(-20);
   return { kind, message, count, notBeforeMs: nowMs + delayMs, retryTokens: [...otherTokens, ...retryTokens] };
 }
 
+/**
+ * Whether the back-off still applies. It ends when its delay has passed, or if `retryTokens` contains an unused token.
+ */
 export function isWaiting(backoff: Backoff, retryTokens: readonly string[], nowMs: number): boolean {
   return backoff.notBeforeMs > nowMs && retryTokens.every((token) => backoff.retryTokens.includes(token));
 }
@@ -93,8 +97,8 @@ export class AccountStore {
   }
 
   /**
-   * Stores the entries that `change` returns, and removes those whose value is undefined. Also drops entries that
-   * expired more than two days ago.
+   * Merges the entries returned by `change` into the stored back-offs. A value of undefined removes the entry. Also
+   * drops entries that expired more than two days ago.
    */
   update(change: (before: Backoffs) => Readonly<Record<string, Backoff | undefined>>): Promise<void> {
     return this.#serialized(async () => {

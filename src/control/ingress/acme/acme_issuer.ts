@@ -40,7 +40,10 @@ export interface AcmeOptions extends AcmeServer {
 
 /** The state of a TLS Secret that Wherry may write, because no user or other controller manages it. */
 type WritableState = Exclude<SecretState, { owner: "other" }>;
-/** The failures of one attempt, keyed by back-off key (see `#hostKey` and `#orderKey`). */
+/**
+ * The failures of one attempt, keyed by back-off key (see `#hostKey` and `#orderKey`). A failure's kind is "refused" if
+ * it counts against the CA's rate limits and needs a long back-off, and "failed" otherwise.
+ */
 type Failures = ReadonlyMap<string, Failure>;
 
 const dnsRecheckMs = 60_000;
@@ -101,8 +104,9 @@ export class AcmeIssuer {
     for (const host of spec.hosts) this.#hostsInFlight.add(host);
     try {
       const isSameCa = secret?.metadata.annotations?.[directoryAnnotation] === this.#options.directoryUrl;
-      // `renewAtMs` is 0 if the current certificate is from another CA. Order as if there were no certificate.
-      // Otherwise the order could be postponed while one of the certificate's hosts has a problem.
+      // A `renewAtMs` of 0 means that the current certificate must be replaced now, for example because it is from
+      // another CA. In that case, do not pass the certificate to `#attemptOrder`, which might keep it while any of its
+      // hosts has a problem.
       const waitMs = await this.#attempt(spec, renewAtMs === 0 ? undefined : state.current, isDue, isSameCa);
       return isDue ? waitMs : Math.min(waitMs, renewAtMs - clock.now());
     } finally {
@@ -121,7 +125,8 @@ export class AcmeIssuer {
       return { renewAtMs, nextCheckMs: renewAtMs };
     const advice = await this.#advisor.advice(current.certificate);
     if (secret.metadata.annotations?.[directoryAnnotation] === undefined) {
-      // An older version of Wherry wrote the Secret without recording which CA issued the certificate.
+      // An older version of Wherry wrote the Secret without recording the CA. Renew now if the certificate appears to
+      // come from another CA: the configured CA does not know it ("unknown"), or it is a leftover staging certificate.
       const isStaging = /\(STAGING\)/.test(new X509Certificate(current.certificate).issuer);
       if (advice.result === "unknown" || (isStaging && !directoryUrl.includes("staging")))
         return { renewAtMs: 0, nextCheckMs: 0 };
@@ -130,6 +135,7 @@ export class AcmeIssuer {
     return { renewAtMs: Math.min(renewAtMs, advice.renewAtMs), nextCheckMs: advice.nextCheckMs };
   }
 
+  /** Reports a warning once the grace period has passed. Returns the time until the next reconcile. */
   #waitForNodes(spec: CertificateSpec): number {
     const nowMs = this.#context.clock.monotonicMs();
     this.#withoutNodesSinceMs ??= nowMs;
@@ -165,12 +171,15 @@ export class AcmeIssuer {
     for (const host of records.keys())
       if (isBackingOff(this.#hostKey(host))) problems.push({ host, isUnreachable: false });
     const hosts = hostsToOrder(spec.hosts, problems, current, isDue, clock.now());
+    // A partial renewal leaves out the hosts that still have a problem. It happens only when the certificate nears
+    // expiry.
     const untilPartialRenewalMs = current === undefined ? 0 : partialRenewalTimeMs(current) - clock.now();
     if (hosts.length === 0) return untilPartialRenewalMs > 0 ? Math.min(waitMs, untilPartialRenewalMs) : waitMs;
     if (isBackingOff(this.#orderKey(hosts))) return waitMs;
 
     const replaces = isSameCa && current !== undefined ? certificateId(current.certificate) : undefined;
     const failures = await this.#issue(spec, new Map([...records].filter(([host]) => hosts.includes(host))), replaces);
+    // After a failure, extend the back-offs that are affected. After a success, clear those of the order and its hosts.
     const keys =
       failures.size > 0 ? [...failures.keys()] : [this.#orderKey(hosts), ...hosts.map((host) => this.#hostKey(host))];
     await this.#store.update((before) => {
@@ -180,13 +189,13 @@ export class AcmeIssuer {
       };
       return Object.fromEntries(keys.map((key) => [key, backoffFor(key)]));
     });
-    // The next reconcile reports any back-off, and orders the remaining hosts.
+    // Reconcile again immediately, to report any back-off and to order a certificate for the hosts that did not fail.
     return 0;
   }
 
   /**
-   * Resolves the hosts. Returns the DNS records of the hosts that point to the cluster, and a problem for each other
-   * host.
+   * Resolves the hosts. Hosts that point to the cluster are returned in `records`, with their addresses. All other
+   * hosts are returned in `problems`.
    */
   async #checkDns(spec: CertificateSpec) {
     const nodeAddresses = [...new Set(this.#challenges.nodes().flatMap(({ allAddresses }) => allAddresses))].sort();

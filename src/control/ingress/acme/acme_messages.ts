@@ -75,8 +75,9 @@ export class AcmeError extends Error {
 }
 
 /**
- * Returns the error message for each host that an ACME problem document mentions. Hosts are taken from the subproblems,
- * or else from quoted names in the detail text, as Boulder and Pebble write it.
+ * Returns the error message for each host that an ACME problem document mentions. The hosts come from the subproblems.
+ * If those name none, the detail text is searched for quoted hostnames, which is how Let's Encrypt's servers (Boulder
+ * and Pebble) report them.
  */
 export function hostErrorsOf(
   { type, detail = "", subproblems = [] }: Problem,

@@ -15,7 +15,7 @@ export interface OrderOptions {
   /** The ACME Renewal Information (ARI) identifier of the certificate that this order renews. */
   readonly replaces?: string | undefined;
   /**
-   * Publishes the challenges on the nodes, runs the `use` callback while the nodes serve them, and then removes the
+   * Publishes the challenges on the nodes, runs `action` while the nodes serve them, and then removes the
    * challenges.
    */
   whileServingChallenges(challenges: readonly Challenge[], use: () => Promise<void>): Promise<void>;
@@ -55,8 +55,9 @@ async function createOrder({ session, hosts, replaces }: OrderOptions): Promise<
     try {
       return await session.post(newOrder, { identifiers, replaces }, hosts);
     } catch (error) {
-      // Retry without `replaces`: the certificate may be unknown, already replaced or from another account, and CAs
-      // report these cases differently.
+      // The CA may reject `replaces` because the old certificate is unknown, already replaced or from another account.
+      // CAs use different errors for this, so retry without `replaces` after any ACME error that does not ask the
+      // client to wait.
       if (!(error instanceof AcmeError) || error.type === "rateLimited" || error.retryAfterMs !== undefined)
         throw error;
     }
@@ -82,7 +83,8 @@ async function authorize(options: OrderOptions, urls: readonly string[]): Promis
     if (challenge === undefined || !/^[\w-]+$/.test(token))
       hostErrors.set(host, `the CA offers no HTTP-01 challenge for ${host}`);
     else {
-      // After a change of leader, the CA may return an authorization that it is already validating.
+      // Trigger validation only if the challenge is still pending. A previous leader of this cluster may already have
+      // triggered it.
       const triggerUrl = challenge.status === "pending" ? challenge.url : undefined;
       pending.push({ host, token, keyAuthorization: key.keyAuthorization(token), url, triggerUrl });
     }

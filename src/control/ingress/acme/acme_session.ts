@@ -217,7 +217,7 @@ export class AcmeSession {
 }
 
 /**
- * Whether a failed request can be sent again. A request that changes something is resent only if the CA did not process
+ * Whether a failed request can be sent again. A write request is resent only if the CA is known not to have processed
  * it.
  */
 function isRetryable(error: unknown, isRead: boolean): boolean {

@@ -34,7 +34,7 @@ export interface TestCa extends AsyncDisposable {
 
 /**
  * A minimal RFC 8555 CA on loopback. It checks signatures and nonces, and validates challenges through a callback
- * instead of contacting the host. Certificates are valid for `days`.
+ * instead of contacting the host. Certificates are valid for `validDays`.
  */
 export async function startTestCa(
   fetchChallenge: (host: string, token: string) => Promise<string | undefined>,

@@ -44,7 +44,7 @@ const propagationTimeoutMs = 20_000;
 const probeTimeoutMs = 3000;
 
 /**
- * Publishes the challenges on the nodes, runs the `use` callback while the nodes serve them, and then removes the
+ * Publishes the challenges on the nodes, runs `action` while the nodes serve them, and then removes the
  * challenges.
  */
 export async function whileServing<T>(
@@ -70,8 +70,8 @@ export async function whileServing<T>(
 }
 
 /**
- * Waits until the nodes serve the challenge. Throws if nodes respond but none serves it. Unreachable nodes are ignored,
- * because the CA may still be able to reach them.
+ * Waits until the nodes serve the challenge. Throws if no node serves it and at least one node returns a wrong
+ * response. An unreachable node is not an error, because the CA may still be able to reach that node.
  */
 async function waitUntilServed(options: ChallengeOptions, challenge: Challenge): Promise<void> {
   const { clock, signal } = options;
@@ -97,8 +97,8 @@ export interface Ipv6Problem {
   readonly host: string;
   readonly message: string;
   /**
-   * True if the record is certainly wrong, because a server outside this cluster responded. False if the address did
-   * not respond, which may only mean that this server has no IPv6 connectivity.
+   * True if the AAAA record is known to be wrong, because a server outside this cluster responded. False if the address
+   * did not respond. The record may then be correct, because the local node may lack IPv6 connectivity.
    */
   readonly isCertain: boolean;
 }
@@ -125,7 +125,8 @@ export async function ipv6Problems(
           message: `${record} is not reachable from this cluster, and the CA prefers IPv6: check the record`,
         },
       ];
-    // Other statuses may come from a CDN in front of the cluster, which treats the CA differently.
+    // Only a 404, or a 200 with the wrong body, shows that the record points to another server. Any other status may
+    // come from a CDN in front of the cluster that blocks this probe but lets the CA through.
     if (result !== 200 && result !== 404) return [];
     return [
       {

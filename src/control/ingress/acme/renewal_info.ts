@@ -5,7 +5,13 @@ import { AcmeError, RenewalInfo } from "./acme_messages.ts";
 import { type AcmeSession, parseResponse } from "./acme_session.ts";
 
 export interface RenewalAdvice {
-  /** "unknown": the CA did not issue the certificate. "failed": the request failed. */
+  /**
+   * The outcome of the ARI request:
+   * - "window": the CA suggested a renewal window.
+   * - "unsupported": the CA or the certificate does not support ARI.
+   * - "unknown": the CA does not recognize the certificate.
+   * - "failed": the request failed.
+   */
   readonly result: "window" | "unsupported" | "unknown" | "failed";
   /** A time within the CA's suggested window, or Infinity if there is no window. */
   readonly renewAtMs: number;

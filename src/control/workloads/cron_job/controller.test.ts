@@ -46,7 +46,7 @@ function simulateJobs(
           ...(outcome === "Complete" ? { completionTime: now } : {}),
           conditions,
         };
-        // The Job may have been replaced and deleted.
+        // Ignore errors, because the Replace policy may have deleted the Job.
         client.updateStatus(jobKind, copy).catch(() => {});
       });
     },

@@ -15,8 +15,8 @@ const maxWaitMs = 60_000;
 
 export interface CronJobView {
   /**
-   * The CronJob. It must be read after `jobs`, so that its status accounts for any Job that already ran and was
-   * deleted.
+   * The CronJob. It must be read after `jobs`. With an older status, a Job that has already run and been deleted would
+   * be started again.
    */
   readonly cronJob: Observed<CronJob>;
   /** The Jobs that the CronJob controls. */
@@ -151,7 +151,10 @@ function syncJobStatus(
   };
 }
 
-/** Adds a started Job to the status. The Job may already have finished, if an earlier status update failed. */
+/**
+ * Adds a started Job to the status. A finished Job is not listed as active. That case occurs if an earlier reconcile
+ * created the Job but failed to update the status.
+ */
 export function withStartedJob(status: CronJobStatus, job: Observed<Job>, atMs: number): CronJobStatus {
   const { namespace, name, uid, resourceVersion } = job.metadata;
   const { apiVersion, kind } = job;

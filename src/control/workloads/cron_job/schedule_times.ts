@@ -5,8 +5,8 @@ const dayMs = 24 * 60 * minuteMs;
 
 /**
  * The first scheduled time after `afterMs`, in milliseconds since the epoch. Returns undefined if there is none within
- * five years, as for 31 February. As in robfig/cron, a time that daylight saving skips does not occur on that day, and
- * a time that it repeats occurs twice.
+ * five years, as for 31 February. As in robfig/cron, a local time is skipped if the clocks jump forward over it, and is
+ * scheduled twice if the clocks go back over it.
  */
 export function nextTime(times: Schedule["times"], afterMs: number, timeZone: string): number | undefined {
   if ("everyMs" in times) return Math.floor(afterMs / 1000) * 1000 + times.everyMs;
@@ -47,7 +47,10 @@ export function lastTime(
   return last === undefined ? undefined : { atMs: last, hasTooManyMissed: false };
 }
 
-/** Finds the latest scheduled time by doubling the search window backwards, then scanning forwards. */
+/**
+ * Finds the latest scheduled time up to `untilMs`. It scans a window that ends at `untilMs`, and doubles the window
+ * until it contains a scheduled time.
+ */
 function latestBefore(times: CalendarSchedule, untilMs: number, timeZone: string): number | undefined {
   for (let windowMs = minuteMs; windowMs < 6 * 366 * dayMs; windowMs *= 2) {
     let last: number | undefined;

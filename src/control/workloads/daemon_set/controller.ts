@@ -59,7 +59,8 @@ export function runDaemonSetController(context: ControlContext, signal: AbortSig
       control.forget(key);
       return;
     }
-    // A newly created pod that is not in the cache yet would be mistaken for a missing one.
+    // Check that the cache shows the pods that were just created. Otherwise they would look missing and be created
+    // again.
     const settled = await control.areExpectationsSatisfied(key);
     const { selector, template } = set.spec;
     const podClaims = claim(set, selector, podsFor(set));

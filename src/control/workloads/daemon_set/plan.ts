@@ -127,7 +127,10 @@ function planNode(view: DaemonSetView, nodeState: NodeState, usesSurge: boolean,
     steps.remove.push(old);
 }
 
-/** Unscheduled pods whose target node no longer exists. Nothing else would bind or delete them. */
+/**
+ * Returns the unscheduled pods whose target node no longer exists. They can never be scheduled, and no other controller
+ * deletes them.
+ */
 function podsOfMissingNodes({ nodes, pods, isTerminating }: DaemonSetView): ObservedPod[] {
   const names = new Set(nodes.map(({ metadata }) => metadata.name));
   return pods.filter((pod) => !pod.spec.nodeName && !isTerminating(pod) && !names.has(targetNode(pod) ?? ""));

@@ -43,7 +43,8 @@ export function runDeploymentController(context: ControlContext, signal: AbortSi
     owned: replicaSets,
     mayAdopt: () => true,
   });
-  // The Recreate strategy waits until the last old pod is gone.
+  // Reconcile the Deployment whenever one of its pods is deleted, because the Recreate strategy waits until the last
+  // old pod is gone.
   pods.on({
     delete: (pod) => {
       const owner = controllerOf(pod);
@@ -121,8 +122,8 @@ export function runDeploymentController(context: ControlContext, signal: AbortSi
       if (isAlreadyExists(error)) {
         const existing = await client.get(replicaSetKind, { namespace, name });
         const isOwned = controllerOf(existing)?.uid === deployment.metadata.uid;
-        // This Deployment already created the ReplicaSet, but the cache does not have it yet. Its watch event triggers
-        // another reconcile.
+        // If the existing ReplicaSet matches, this controller created it earlier and the cache is stale. The
+        // ReplicaSet's watch event will trigger another reconcile.
         if (isOwned && sameTemplate(existing.spec.template ?? {}, template)) return;
         await writeStatus(deployment, {
           ...editable(deployment.status),

@@ -176,8 +176,8 @@ function highestRevision(drafts: readonly Draft[]): bigint {
 }
 
 /**
- * Returns the revision for the new ReplicaSet, which must be higher than all others. A ReplicaSet that you roll back to
- * therefore gets a new revision.
+ * Returns the revision for the new ReplicaSet, which must be higher than all others. After a rollback, the reused
+ * ReplicaSet therefore gets a new revision.
  */
 function revisionOf(newDraft: Draft, old: readonly Draft[]): string {
   const next = highestRevision(old) + 1n;
@@ -199,7 +199,10 @@ function inheritedAnnotations(deployment: Observed<Deployment>): Record<string, 
   );
 }
 
-/** The update of a ReplicaSet's replicas, annotations and minReadySeconds, if one is needed. */
+/**
+ * Plans the update of a ReplicaSet's replicas, annotations and minReadySeconds. Returns an empty list if nothing
+ * changes. `revision` is set only for the new ReplicaSet.
+ */
 function updateOf(
   deployment: Observed<Deployment>,
   draft: Draft,

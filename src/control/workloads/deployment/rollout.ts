@@ -26,7 +26,7 @@ export function isRollingUpdate(deployment: Observed<Deployment>): boolean {
   return deployment.spec.strategy?.type !== "Recreate";
 }
 
-/** Resolves an absolute number, or a percentage of `total` such as "25%". */
+/** Resolves an absolute number, or a percentage of `total` such as "25%". Undefined means 25%. */
 export function resolveIntOrPercent(
   value: number | string | undefined,
   total: number,
@@ -56,9 +56,9 @@ export function rollingUpdateLimits(deployment: Observed<Deployment>): {
 
 export const totalReplicas = (drafts: Drafts) => drafts.reduce((sum, draft) => sum + draft.replicas, 0);
 /**
- * Returns the ReplicaSet's available replicas, capped at its planned count, because a ReplicaSet that is scaling down
- * will lose pods that its status still counts. Kubernetes does not apply this cap, and can therefore exceed
- * maxUnavailable.
+ * Returns the ReplicaSet's available replicas, capped at its planned count. The cap is needed because, during a
+ * scale-down, the status still counts pods that are about to be deleted. Kubernetes does not apply this cap, and can
+ * therefore exceed maxUnavailable.
  */
 const availableOf = (draft: Draft) => Math.min(draft.observed.status.availableReplicas ?? 0, draft.replicas);
 const totalAvailable = (drafts: Drafts) => drafts.reduce((sum, draft) => sum + availableOf(draft), 0);
@@ -90,8 +90,8 @@ export function scaleUpNewReplicaSet(deployment: Observed<Deployment>, newDraft:
 }
 
 /**
- * Scales down old ReplicaSets: first their unavailable replicas, then available ones as long as at least (replicas -
- * maxUnavailable) remain. Returns true if a size changed.
+ * Scales down old ReplicaSets. Unavailable replicas are removed first. Available replicas are then removed as far as
+ * maxUnavailable allows. Returns true if any size changed.
  */
 export function scaleDownOldReplicaSets(
   deployment: Observed<Deployment>,

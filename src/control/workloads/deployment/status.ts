@@ -14,7 +14,7 @@ export function hasProgressDeadline(deployment: Observed<Deployment>): boolean {
 
 /**
  * Computes the replica counts from the ReplicaSets and updates the Available condition. Other conditions are copied.
- * Each `Draft` is a ReplicaSet and its planned replica count.
+ * Each draft is a ReplicaSet and its planned replica count.
  */
 export function computeStatus(
   deployment: Observed<Deployment>,

@@ -8,8 +8,9 @@ export const templateHashLabel = "pod-template-hash";
 const alphabet = "bcdfghjklmnpqrstvwxz2456789";
 
 /**
- * The hash of a pod template: 32-bit FNV-1a of its JSON with sorted keys and without the hash label, encoded in
- * Kubernetes' alphabet. `collisionCount` is included, to produce a different name if one is already in use.
+ * Hashes a pod template, ignoring its pod-template-hash label. The hash is the 32-bit FNV-1a of the template's
+ * canonical JSON, encoded in the alphabet that Kubernetes uses for generated names. `collisionCount` is hashed too, so
+ * that incrementing it resolves a name collision.
  */
 export function templateHash(template: DeepReadonly<PodTemplateSpec>, collisionCount: number | undefined): string {
   let hash = 0x811c9dc5;
@@ -19,8 +20,8 @@ export function templateHash(template: DeepReadonly<PodTemplateSpec>, collisionC
 }
 
 /**
- * Whether two templates are equivalent, ignoring their hash labels. Absent fields equal zero values, so adding or
- * removing `tty: false` in a manifest or a stored template does not restart pods.
+ * Whether two templates are equivalent, ignoring their hash labels. An absent field is treated as its zero value. For
+ * example, adding or removing `tty: false` does not restart pods.
  */
 export function sameTemplate(a: DeepReadonly<PodTemplateSpec>, b: DeepReadonly<PodTemplateSpec>): boolean {
   return textOf(a) === textOf(b);
@@ -31,6 +32,7 @@ const texts = new WeakMap<object, string>();
 function textOf(template: DeepReadonly<PodTemplateSpec>): string {
   const cached = texts.get(template);
   if (cached !== undefined) return cached;
+  // Normalise the template against its schema.
   const { object } = checkMessage(PodTemplateSpec, template, { onlyCanonicalQuantities: true });
   const text = canonical(withoutHash(object));
   texts.set(template, text);
@@ -54,7 +56,7 @@ function canonical(value: unknown): string {
     const inner = record[key];
     if (inner === undefined || inner === null) continue;
     const text = canonical(inner);
-    // Other empty objects are kept because they can be meaningful, such as `emptyDir: {}`.
+    // Omit an empty object only for these three keys. Elsewhere it can be meaningful, as in `emptyDir: {}`.
     if (text === "[]" || (text === "{}" && (key === "labels" || key === "annotations" || key === "metadata"))) continue;
     parts.push(`${JSON.stringify(key)}:${text}`);
   }

@@ -6,7 +6,7 @@ import { finishedAtMs, hasFailed, isTracked } from "./pod.ts";
 
 const initialBackoffMs = 10_000;
 const maxBackoffMs = 600_000;
-/** More failures than this do not increase the back-off. */
+/** The back-off stops growing after this many failures. */
 const maxCountedFailures = 8;
 
 export interface PodFailure {
@@ -15,9 +15,9 @@ export interface PodFailure {
 }
 
 /**
- * Returns the most recent pod failures since the last success. `previous` is the last result of this function. It is
- * needed because failed pods may have been deleted since. A new leader has no previous result, so it counts only the
- * pods that still exist.
+ * Returns the most recent pod failures since the last success. Pass the result of the previous call as `previous`, so
+ * that a failure is remembered after its pod is deleted. After a leader change, `previous` is empty, so only the pods
+ * that still exist are counted.
  */
 export function consecutiveFailures(
   job: Observed<Job>,
@@ -29,7 +29,8 @@ export function consecutiveFailures(
   const failures = new Map(previous.map((failure) => [failure.uid, failure]));
   for (const pod of pods) {
     const { uid, deletionTimestamp } = pod.metadata;
-    // A pod that the Job deleted itself, on suspension or scale-down, has no tracking finalizer and is not a failure.
+    // Do not count a pod that the Job controller deleted on suspension or scale-down. Such a pod is recognised by its
+    // missing tracking finalizer.
     const isDeletedByJob = deletionTimestamp !== undefined && !isTracked(pod);
     if (!failures.has(uid) && hasFailed(job, pod) && !isDeletedByJob)
       failures.set(uid, { uid, atMs: finishedAtMs(pod) });
@@ -41,8 +42,7 @@ export function consecutiveFailures(
 }
 
 /**
- * Returns the remaining back-off after `failures` consecutive failures, of which the last was at `lastMs`. The delay is
- * 10 s, 20 s, 40 s ... up to ten minutes.
+ * Returns the remaining back-off after consecutive failures. The full delay is 10 s, 20 s, 40 s ... up to ten minutes.
  */
 export function remainingBackoffMs(failures: number, lastMs: number, nowMs: number): number {
   if (failures === 0) return 0;

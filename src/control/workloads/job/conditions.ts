@@ -3,7 +3,10 @@ import type { JobCondition } from "../../../kinds/batch/job_status.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 import type { DeepReadonly } from "../../../kinds/schema.ts";
 
-/** A Job's outcome. Once it is decided, no pod is started and running pods are deleted. */
+/**
+ * The decision that a Job has succeeded or failed. Once there is a verdict, no pod is started and running pods are
+ * deleted.
+ */
 export interface Verdict {
   readonly succeeded: boolean;
   readonly reason: string;
@@ -19,7 +22,7 @@ export function isFinished(job: Observed<Job>): boolean {
   return trueCondition(job, "Complete") !== undefined || trueCondition(job, "Failed") !== undefined;
 }
 
-/** The outcome that is already recorded in the status, if any. */
+/** The verdict that is already recorded in the status, if any. */
 export function recordedVerdict(job: Observed<Job>): Verdict | undefined {
   for (const [type, succeeded] of [["SuccessCriteriaMet", true] as const, ["FailureTarget", false] as const]) {
     const condition = trueCondition(job, type);

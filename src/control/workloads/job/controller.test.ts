@@ -47,7 +47,10 @@ const indexOf = ({ metadata }: ObservedPod) =>
 const conditions = ({ status }: Observed<Job>) =>
   (status.conditions ?? []).map((each) => `${each.type} ${each.status} ${each.reason}`);
 
-/** Runs the Job on a fake node and calls `check`. `until` advances the clock until the stored Job meets a condition. */
+/**
+ * Runs the Job on a fake node and calls `check`. `exit` decides when and how each pod exits; without it, pods run
+ * forever. `until` advances the clock until the stored Job matches a predicate.
+ */
 async function withJob(
   job: Job,
   exit: FakeNodeOptions["exit"],

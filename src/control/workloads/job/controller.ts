@@ -35,7 +35,7 @@ export function runJobController(context: ControlContext, signal: AbortSignal): 
   const queue = new WorkQueue(clock);
   const expectations = new Expectations(pods);
   const control = new PodControl(context, events, expectations);
-  /** The UIDs of released pods: this controller has removed their tracking finalizer, but the cache still shows it. */
+  /** The UIDs of pods whose tracking finalizer this controller has removed, although the cache still shows it. */
   const releasedUids = new Set<string>();
   const failures = new Map<string, readonly PodFailure[]>();
 
@@ -65,8 +65,8 @@ export function runJobController(context: ControlContext, signal: AbortSignal): 
     const isPodListComplete = await control.areExpectationsSatisfied(key);
     const ownership = claim(cachedJob, cachedJob.spec.selector, claimablePodsOf(cachedJob));
     if (await enforceClaims(client, jobKind, cachedJob, podKind, ownership, trackingFinalizer)) return;
-    // Read the Job from the API after reading the pods. A stale status could omit an index whose pod was already
-    // counted and deleted, and that index would run again.
+    // Read the Job from the API, so that its status is at least as new as the pod list. Otherwise a completed index
+    // could be missing from both the status and the pod list, and would run again.
     const job = await client.get(jobKind, { namespace, name });
     if (job.metadata.uid !== cachedJob.metadata.uid || isFinished(job) || !isManagedByJobController(job)) return;
     const podsBefore = ownership.owned.map(withPendingWrites);

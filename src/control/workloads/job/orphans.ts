@@ -14,8 +14,8 @@ import { isTracked } from "./pod.ts";
 import { removeTrackingFinalizer } from "./tracking.ts";
 
 /**
- * Removes the tracking finalizer from pods that no Job will count, because their Job is deleted or finished, or no
- * longer owns them.
+ * Removes the tracking finalizer from orphaned pods, which would otherwise keep it forever. A pod is orphaned if its
+ * Job was deleted, has finished, or no longer owns it.
  */
 export function runJobOrphans(context: ControlContext, signal: AbortSignal): Promise<void> {
   const { client, informers, clock } = context;

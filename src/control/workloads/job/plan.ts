@@ -20,8 +20,8 @@ import { jobVerdict, msUntilDeadline } from "./verdict.ts";
 
 export interface JobView {
   /**
-   * The Job, read after `pods`. A pod can disappear once it is counted in the Job's status. An older status could omit
-   * such a pod, and its work would run again.
+   * The Job, which must be read after `pods`. A finished pod can be deleted as soon as the Job's status counts it. With
+   * an older status, the pod could be missing from both places, and its work would run again.
    */
   readonly job: Observed<Job>;
   /** The pods that the Job controls, with the controller's pending writes applied. */
@@ -36,12 +36,12 @@ export interface JobView {
 /** The actions to take now. record.ts computes the resulting status. */
 export interface JobPlan {
   /**
-   * The Job's outcome, if it was decided in this reconcile. Pods are deleted only after the outcome is stored in the
-   * status, so that a new leader does not count them as failures.
+   * Whether the Job has succeeded or failed. Set only if this was decided in this reconcile. The remaining pods are
+   * deleted only after the verdict is stored in the status, so that a new leader does not count them as failures.
    */
   readonly verdict?: Verdict;
   readonly create: readonly Pod[];
-  /** Pods to delete because the Job's outcome is decided. */
+  /** Pods to delete because the Job already has a verdict. */
   readonly terminate: readonly ObservedPod[];
   /**
    * Pods to delete without counting them as failures, because the Job was suspended or scaled down. Their tracking
@@ -118,7 +118,10 @@ function desiredActiveCount({ spec }: Observed<Job>, { succeeded, active }: JobT
   return Math.min(parallelism, spec.completions - succeeded);
 }
 
-/** The pods to delete: first those with an invalid or duplicate index, then the excess in deletion order. */
+/**
+ * Returns the pods to delete. Pods with an invalid or duplicate index come first. If more than `wanted` pods remain,
+ * the extra pods follow, chosen by `deletionOrder`.
+ */
 function surplusPods(job: Observed<Job>, active: readonly ObservedPod[], wanted: number): readonly ObservedPod[] {
   const ranked = [...active].sort((a, b) => deletionOrder(a, b, new Map()));
   const badIndexPods = new Set<ObservedPod>();

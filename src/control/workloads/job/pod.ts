@@ -38,8 +38,8 @@ export function replacesOnlyFailed({ spec }: Observed<Job>): boolean {
 }
 
 /**
- * Whether the pod counts as failed. A terminating pod also counts, because it may never reach the Failed phase. The
- * exception is a Job that waits for pods to terminate before it replaces them.
+ * Whether the pod counts as failed. A terminating pod also counts, because it may never reach the Failed phase.
+ * However, it does not count if the Job replaces pods only after they have fully terminated.
  */
 export function hasFailed(job: Observed<Job>, { metadata, status }: ObservedPod): boolean {
   if (status.phase === "Failed") return true;
@@ -61,7 +61,10 @@ export function finishedAtMs(pod: ObservedPod): number {
   return timeMs(metadata.creationTimestamp) ?? 0;
 }
 
-/** Returns how many earlier pods with the same index failed, according to the pod's annotations. */
+/**
+ * Returns how many earlier pods with the same index failed, according to the pod's annotations. `counted` failures
+ * count towards the back-off limit, and `ignored` failures were ignored by the pod failure policy.
+ */
 export function earlierFailures(pod: ObservedPod): { readonly counted: number; readonly ignored: number } {
   const count = (key: string) => {
     const text = pod.metadata.annotations?.[key] ?? "";
@@ -71,8 +74,8 @@ export function earlierFailures(pod: ObservedPod): { readonly counted: number; r
 }
 
 /**
- * Builds a Job's pod. `index` is set for an Indexed Job. With `backoffLimitPerIndex`, `replaced` is the failed pod that
- * the new pod replaces.
+ * Builds a Job's pod. `index` is set for an Indexed Job. With `backoffLimitPerIndex`, `replacedPod` is the failed pod
+ * that the new pod replaces.
  */
 export function jobPod(job: Observed<Job>, index?: number, replaced?: ObservedPod): Pod {
   const pod = podFromTemplate(job, job.spec.template);

@@ -21,7 +21,7 @@ export interface ReconciledJob {
   readonly pods: readonly ObservedPod[];
   /** The number of pods that were just created. They are not in `pods`. */
   readonly createdCount: number;
-  /** A newly decided outcome. */
+  /** Whether the Job has succeeded or failed. Set only if this was decided in this reconcile. */
   readonly verdict?: Verdict | undefined;
   /** Whether `pods` is complete, apart from the pods that were just created. */
   readonly isPodListComplete: boolean;
@@ -31,7 +31,7 @@ export interface ReconciledJob {
 /** The Job's next status, and the actions to take once that status is stored. */
 export interface JobRecord {
   readonly status: JobStatus;
-  /** Pods whose finalizer may be removed after the status is stored. */
+  /** Pods whose tracking finalizer may be removed after the status is stored. */
   readonly release: readonly ObservedPod[];
   /** Events to report after the status is stored. */
   readonly events: readonly {
@@ -43,9 +43,10 @@ export interface JobRecord {
 
 /**
  * Computes the next status. Each pod is counted exactly once, even if the controller crashes between these steps:
- * 1. A terminated pod is recorded in the status: by index if it completed one, otherwise by UID.
+ * 1. A terminated pod is recorded in the status. A succeeded pod of an Indexed Job is added to `completedIndexes`, and
+ *    other pods are added to `uncountedTerminatedPods`.
  * 2. Only then is its finalizer removed. Until that point, the pod cannot disappear.
- * 3. Once the finalizer is gone, the UID moves from `uncountedTerminatedPods` into the count.
+ * 3. Once the finalizer is gone, the pod moves from `uncountedTerminatedPods` into the succeeded or failed count.
  *
  * The Job finishes when no pod is uncounted, active or terminating.
  */
@@ -79,7 +80,7 @@ export function recordJob({ job, pods, createdCount, verdict, isPodListComplete,
     if (isIndexed(job) && index === undefined) continue;
     if (phase === "Succeeded") {
       if (!isIndexed(job)) uncounted.succeeded.push(uid);
-      // Pods that the Job deletes after its outcome is decided count as failures, unless the Job has succeeded.
+      // Pods that are deleted after the verdict count as failures only if the verdict is a failure.
     } else if (recordedOutcome?.succeeded === true ? phase === "Failed" : isDone) {
       if (matchFailurePolicy(spec.podFailurePolicy, pod).countsTowardsLimit) uncounted.failed.push(uid);
     }

@@ -17,8 +17,8 @@ export interface JobTally {
   /** The indexes that have failed permanently. Undefined unless `backoffLimitPerIndex` is set. */
   readonly failedIndexes: IndexRanges | undefined;
   /**
-   * The last failed pod of each index that must be retried and has no replacement yet. The pod keeps its finalizer
-   * until it is replaced, because the replacement inherits its failure count.
+   * The failed pods that are waiting for a replacement, by index. Only the latest attempt of each index is included.
+   * Such a pod keeps its finalizer until it is replaced, because the replacement inherits its failure count.
    */
   readonly toReplace: ReadonlyMap<number, ObservedPod>;
 }
@@ -57,8 +57,8 @@ export function tallyJob(job: Observed<Job>, pods: readonly ObservedPod[]): JobT
           parseIndexes(status.failedIndexes, completions),
           newlyFailed
             .filter((pod) => {
-              // Once the outcome is decided, the Job controller deletes the remaining pods. These deletions do not mark
-              // the pods' indexes as failed.
+              // Once the Job has succeeded or failed, the controller deletes the remaining pods. These deletions do not
+              // mark the pods' indexes as failed.
               if (isDecided && pod.metadata.deletionTimestamp !== undefined) return false;
               const { countsTowardsLimit, failsIndex } = matchFailurePolicy(spec.podFailurePolicy, pod);
               return failsIndex || (countsTowardsLimit && earlierFailures(pod).counted >= limit);

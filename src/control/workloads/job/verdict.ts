@@ -9,8 +9,8 @@ import { hasFailed } from "./pod.ts";
 import type { JobTally } from "./tally.ts";
 
 /**
- * Decides the outcome of a Job that has none yet, or returns undefined if the Job continues. Failures take precedence
- * over successes, in the same order as in Kubernetes.
+ * Decides whether the Job has succeeded or failed. Returns undefined if it should keep running. Failures are checked
+ * before successes, in the same order as in Kubernetes.
  */
 export function jobVerdict(
   job: Observed<Job>,

@@ -25,8 +25,8 @@ export interface ReplicaSetView {
   /** The number of pods per node, including those of the owning Deployment's other ReplicaSets. */
   relatedPodCountByNode(): ReadonlyMap<string, number>;
   /**
-   * Maps a pod's UID to its slot. A slot identifies one replica's set of volumes. Only the pods of a Docker Compose
-   * service whose image declares VOLUME paths have one. Newer slots sort after older slots.
+   * Maps a pod's UID to its slot. If the image of a Docker Compose service declares VOLUME paths, each replica gets its
+   * own set of volumes, and the slot identifies that set. Other pods have no slot. Newer slots sort after older slots.
    */
   slots?(): ReadonlyMap<string, string>;
 }
@@ -119,8 +119,9 @@ export function replicaSetStatus(
         ? editable(previousFailure)
         : { type: "ReplicaFailure", status: "True", lastTransitionTime: rfc3339(nowMs), ...failure },
     );
-  // A Compose pod that has exited with 0 counts as ready and available, unless it is meant to keep serving requests
-  // (`mustKeepRunning`). Such a pod stays unavailable, so that a rolling update keeps the previous version running.
+  // A Compose pod that has exited with 0 normally counts as ready and available. If the pod was meant to keep serving
+  // requests (`mustKeepRunning`), it counts as unavailable instead, so that a rolling update keeps the previous version
+  // running.
   const hasSucceeded = (pod: ObservedPod) => isDone(pod) && !mustKeepRunning(minReadySeconds, pod.spec.containers);
   return {
     replicas: active.length,

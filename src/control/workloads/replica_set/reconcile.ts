@@ -77,15 +77,19 @@ export function reconcileReplicas<T extends KubeObject>(
     if (await enforceClaims(client, adapter.kind, replicaSet, podKind, claims)) return;
     let failure: Failure | undefined;
     let cause: unknown;
+    // Back off before creating pods if nodes have recently rejected this set's pods.
     const createDelayMs = rejectionDelayMs(claims.owned, clock.now());
     if (settled) {
       const plan = planReplicaSet({
         replicaSet,
         pods: claims.owned.filter(({ metadata }) => !expectations.isBeingDeleted(metadata.uid)),
         relatedPodCountByNode: () => countRelatedPodsByNode(replicaSet),
+        // A slot identifies the volumes of one replica of a Docker Compose service. It affects which pod is deleted
+        // first.
         slots: () => slotsByPod(volumes.list()),
       });
       try {
+        // Set `failure` before each step, so that the catch block knows which step threw.
         failure = { reason: "FailedCreate", message: "" };
         const { template } = replicaSet.spec;
         const podsToCreate = Array.from({ length: createDelayMs > 0 ? 0 : plan.create }, () =>

@@ -43,9 +43,9 @@ const refersToPod = (owner: DeepReadonly<OwnerReference>, podName: string) =>
   owner.kind === "Pod" && owner.apiVersion === "v1" && owner.name === podName;
 
 /**
- * The owner references that the retention policy requires on a claim, so that it is garbage-collected with its owner.
- * `isCondemned` means that the pod is being removed by a scale-down. Returns undefined if the references are correct,
- * or if another controller owns the claim.
+ * Returns the owner references that a claim should have under the retention policy, so that it is garbage-collected
+ * with the pod or the StatefulSet. `isCondemned` means that the pod is being removed by a scale-down. Returns undefined
+ * if the claim already has these references, or if another controller owns it.
  */
 export function claimOwners(
   set: ObservedSet,

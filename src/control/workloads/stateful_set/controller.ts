@@ -58,7 +58,7 @@ export function runStatefulSetController(context: ControlContext, signal: AbortS
       return;
     }
     const { selector } = set.spec;
-    // Adopt or release pods and revisions. Here "claim" refers to controller ownership, not to a PVC.
+    // Adopt or release pods and revisions.
     const podOwnership = claim(
       set,
       selector,
@@ -115,11 +115,13 @@ export function runStatefulSetController(context: ControlContext, signal: AbortS
   const execute = async (key: string, set: ObservedSet, plan: StatefulSetPlan): Promise<boolean> => {
     let isWaitingForClaim = false;
     try {
+      // A "condemned" pod is being removed by a scale-down.
       for (const { pod, condemned } of plan.claims) await reconcileClaims(set, pod, condemned);
       for (const { pod, labels } of plan.relabel)
         await client.patch(podKind, pod.metadata, "application/merge-patch+json", {
           metadata: { uid: pod.metadata.uid, labels },
         });
+      // Slow start: create pods in batches of 1, 2, 4 and so on, and stop at the first batch that fails.
       for (let at = 0, batch = 1; at < plan.create.length; at += batch, batch *= 2)
         await waitForAll(
           plan.create.slice(at, at + batch).map(async ({ ordinal, revision }) => {

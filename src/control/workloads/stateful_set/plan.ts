@@ -28,7 +28,10 @@ export interface StatefulSetView {
 
 /** The actions to take, in this order. */
 export interface StatefulSetPlan {
-  /** Pods whose claims must be reconciled: missing claims are created, and owners are set from the retention policy. */
+  /**
+   * Pods whose PVCs must be reconciled: missing PVCs are created, and owners are set from the retention policy. A
+   * `condemned` pod is being removed by a scale-down.
+   */
   readonly claims: readonly { readonly pod: ObservedPod; readonly condemned: boolean }[];
   readonly relabel: readonly { readonly pod: ObservedPod; readonly labels: Record<string, string> }[];
   readonly create: readonly { readonly ordinal: number; readonly revision: Revision }[];
@@ -72,7 +75,10 @@ interface Replica {
   readonly pod: ObservedPod | undefined;
 }
 
-/** Returns the desired ordinals with their pods, and the pods outside that range (condemned), highest ordinal first. */
+/**
+ * Splits the pods by ordinal. `replicas` has one entry per desired ordinal, in ascending order. `condemned` has the
+ * pods outside that range, in descending order.
+ */
 function splitByOrdinal({ set, pods }: StatefulSetView): { replicas: Replica[]; condemned: ObservedPod[] } {
   const start = set.spec.ordinals?.start ?? 0;
   const count = set.spec.replicas ?? 1;
@@ -137,9 +143,9 @@ function removeCondemned(
 }
 
 /**
- * Replaces outdated pods from the highest ordinal down to the partition, at most `maxUnavailable` at a time. A pod that
- * is already unavailable does not use up that budget, so a broken revision can be replaced. An available pod waits
- * until the budget allows its deletion.
+ * Replaces outdated pods from the highest ordinal down to the partition, at most `maxUnavailable` at a time. An
+ * available pod is deleted only while fewer than `maxUnavailable` pods are unavailable. That condition does not apply
+ * to a pod that is already unavailable, so that a broken revision can be replaced.
  */
 function updateReplicas(view: StatefulSetView, replicas: readonly Replica[], steps: Steps): void {
   const { partition = 0, maxUnavailable = 1 } = view.set.spec.updateStrategy?.rollingUpdate ?? {};

@@ -9,7 +9,9 @@ import { claimName, type ObservedSet } from "./claims.ts";
 const podNameLabel = "statefulset.kubernetes.io/pod-name";
 const podIndexLabel = "apps.kubernetes.io/pod-index";
 
-/** The ordinal in the pod's name. Undefined if the pod is not a member of the set, regardless of its labels. */
+/**
+ * The ordinal in the pod's name. Undefined unless the name has the form "SETNAME-ORDINAL". Labels are not considered.
+ */
 export function ordinalOf(set: ObservedSet, { metadata }: ObservedPod): number | undefined {
   const [, parent, digits] = /^(.*)-(\d+)$/.exec(metadata.name) ?? [];
   if (parent !== set.metadata.name || digits === undefined) return undefined;

@@ -9,8 +9,8 @@ import { type Disk, DiskError, type DiskFile } from "../../disk.ts";
  */
 const smallWriteBytes = 64 * 1024;
 /**
- * The chunk of zeros that `allocate` writes. Large writes would make the page cache use large folios (groups of pages)
- * for the file. A later change of one byte would then mark a whole large folio as dirty.
+ * The chunk of zeros that `allocate` writes. It is kept small, because large writes make the page cache use large
+ * folios (groups of pages). Changing one byte later would then mark a whole large folio as dirty.
  */
 const zeros = new Uint8Array(32 * 1024);
 
@@ -89,8 +89,8 @@ class RealFile implements DiskFile {
   }
 
   /**
-   * Preallocates by writing zeros. node:fs has no fallocate, and the first write to a block reserved with fallocate
-   * would change metadata anyway.
+   * Preallocates by writing zeros, because node:fs has no fallocate. Writing zeros also lets later writes avoid
+   * metadata updates, which fallocate would not.
    */
   async allocate(length: number): Promise<void> {
     const originalSize = await this.size();

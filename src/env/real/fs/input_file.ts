@@ -9,9 +9,9 @@ const directories = ["/dev/shm", "/run", tmpdir()];
 let fileCount = 0;
 
 /**
- * Calls `start` with the descriptor of an unlinked file that contains `text`, for use as a child process's standard
- * input. A pipe would not work: Bun implements pipes as sockets, which cannot be opened as /dev/stdin, and nft 0.9.8
- * (Debian 11) opens /dev/stdin to read its input.
+ * Writes `text` to a temporary file, unlinks the file, and calls `start` with its descriptor, for use as a child
+ * process's standard input. A pipe would not work, because nft 0.9.8 (Debian 11) reads its input by opening /dev/stdin.
+ * Bun implements pipes as sockets, which cannot be opened that way.
  */
 export function withInputFile<T>(text: string, start: (input: number) => T): T {
   const input = openInput(text);

@@ -1,4 +1,4 @@
-/** Removes a directory tree without ever deleting data that is only mounted into it. */
+/** Removes a directory tree, but never deletes data on a file system that is mounted inside the tree. */
 import { lstat, readdir, rm, rmdir } from "node:fs/promises";
 import { join } from "node:path";
 import { mountsBelow } from "./mounts.ts";
@@ -27,7 +27,8 @@ export async function removeUnlessMounted(path: string): Promise<void> {
 /**
  * Finds a mount point at or below `directory` by calling rmdir(2), which fails with EBUSY on a mount point and with
  * ENOTEMPTY on other non-empty directories. As a side effect, empty directories are removed. The mount table alone is
- * not reliable, because it can omit an entry while it changes, or list the entry under another path.
+ * not reliable: a read can miss an entry while other mounts are changing, and a mount may be listed under a different
+ * path.
  */
 export async function findMountPoint(directory: string): Promise<string | undefined> {
   const code = await rmdir(directory).then(() => undefined, codeOf);

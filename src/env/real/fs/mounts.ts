@@ -23,8 +23,8 @@ export async function mountPoints(): Promise<MountPoint[]> {
 }
 
 /**
- * Returns the path as it appears in the mount table, by resolving symbolic links (the data directory may be behind
- * one). The last component is not resolved, because it may be a network mount whose server does not respond.
+ * Returns the path as it appears in the mount table, by resolving symbolic links. (The path of the data directory may
+ * contain a link.) The last component is not resolved, because resolving an unresponsive network mount would hang.
  */
 async function canonicalPath(path: string): Promise<string> {
   const absolute = resolve(path);
@@ -57,7 +57,8 @@ export async function unmountAll(path: string, lazily = false): Promise<void> {
       await runCommand("mount", ["--make-rprivate", mountPoint]);
   for (const mountPoint of points)
     await runCommand("umount", [mountPoint]).catch(async (error: unknown) => {
-      // The mount may already be gone, because unmounting another mount in its peer group propagates to it.
+      // Ignore the error if the mount is already gone. An earlier unmount may have removed it through mount
+      // propagation.
       if (!(await isMountPoint(mountPoint))) return;
       if (!lazily) throw error;
       await runCommand("umount", ["--lazy", mountPoint]);

@@ -19,9 +19,9 @@ export interface NewDirectoryOptions {
 }
 
 /**
- * Opens `path` below `base`, and creates missing directories if `directories` is given. Each component is opened
- * relative to its parent's descriptor, so another process cannot swap in a symbolic link after the check. Links that
- * stay below `base` are followed. Throws if a link points outside `base`.
+ * Opens `path` below `base`, and creates missing directories if `newDirectoryOptions` is given. Each component is
+ * opened relative to its parent's descriptor, so another process cannot swap in a symbolic link for a component that
+ * was already checked. Links that stay below `base` are followed. Throws if a link points outside `base`.
  */
 export async function openBeneath(base: string, path: string, directories?: NewDirectoryOptions): Promise<FileHandle> {
   const handleStack: FileHandle[] = [await open(base, pathOnlyFlags)];
@@ -46,7 +46,8 @@ export async function openBeneath(base: string, path: string, directories?: NewD
       }
       await entry.close();
       const target = await readlink(entryPath);
-      // An absolute target is relative to the container's root, which is not known here.
+      // Reject an absolute link target, because it refers to a path in the container's file system, which is not known
+      // here.
       if (target.startsWith("/") || ++links > maxLinks) throw escapeError();
       components.unshift(...target.split("/"));
     }

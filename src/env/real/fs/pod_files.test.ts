@@ -34,7 +34,8 @@ test("shareMounts makes a directory a shared mount, and is idempotent (needs roo
     await realPodFiles.shareMounts(directory);
     await realPodFiles.shareMounts(directory);
     await realPodFiles.shareMounts(join(directory, "pods"));
-    // The source is missing, as on every start after the first.
+    // Moving a missing directory into the shared mount must not fail. The node attempts this move on every start, to
+    // migrate old pod directories.
     await realPodFiles.moveDirectory(join(tempDir, "none"), join(directory, "pods"));
     expect(mountsAt(directory)).toHaveLength(1);
     expect(mountsAt(directory)[0]).toContain(" shared:");
@@ -100,8 +101,10 @@ test("unmount removes an empty mount point, but never a directory with data (nee
 });
 
 /**
- * Runs `body` with a volume that contains one file, and a pod directory whose path includes a symbolic link.
- * Afterwards, checks that the file is intact.
+ * Calls `runTest` with three paths, and afterwards checks that the volume's file is intact.
+ * - `volume`: a volume directory that contains one file.
+ * - `pod`: a pod directory whose path includes a symbolic link.
+ * - `target`: the volume's mount point in the pod directory.
  */
 async function withVolume(body: (paths: { volume: string; pod: string; target: string }) => Promise<void>) {
   const tempDir = mkdtempSync(join(tmpdir(), "wherry-pod-files-"));
@@ -122,6 +125,7 @@ async function withVolume(body: (paths: { volume: string; pod: string; target: s
 
 test("removing a pod directory behind a symbolic link keeps the data of its volumes and subPaths (needs root)", () =>
   withVolume(async ({ volume, pod, target }) => {
+    // Mount everything twice, as happens after a restart.
     for (const _restart of [1, 2]) {
       await realPodFiles.bindMount(volume, target, []);
       await realPodFiles.mountInside(volume, "sub", join(pod, "volume-subpaths", "0"));

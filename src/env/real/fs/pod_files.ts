@@ -105,6 +105,7 @@ export const realPodFiles = {
     }
   },
 
+  /** Reads the file at `path` below `base`. Throws if a symbolic link points outside `base`. */
   async readInside(base: string, path: string, limit: number): Promise<Uint8Array | undefined> {
     const handle = await openBeneath(base, path).catch((error: unknown) => {
       if (isMissing(error)) return undefined;
@@ -205,6 +206,9 @@ export const realPodFiles = {
     else if (stats?.isFile() && stats.size === 0) await unlink(path);
   },
 
+  /**
+   * Bind-mounts a volume's subPath (`path` below `base`) at `target`. Throws if a symbolic link points outside `base`.
+   */
   async mountInside(base: string, path: string, target: string): Promise<void> {
     const { mode, gid } = await stat(base);
     const source = await openBeneath(base, path, { mode: mode & 0o7777, group: gid });
@@ -229,9 +233,11 @@ export const realPodFiles = {
 
   receivesMountPropagation: isSharedOrSlaveMount,
 
+  /** Enables shared mount propagation on the directory. */
   async shareMounts(path: string): Promise<void> {
     if (await isSharedMount(path)) return;
-    // The bind mount would hide existing mounts below it, and they could no longer be unmounted.
+    // Sharing requires bind-mounting the directory onto itself. That would hide existing mounts below it, which could
+    // then no longer be unmounted.
     if ((await mountsBelow(path)).length > 0)
       throw new Error(`Cannot enable shared mount propagation on ${path}: something is already mounted below it`);
     await mount(["--bind", path], path);
@@ -239,7 +245,8 @@ export const realPodFiles = {
   },
 
   async moveDirectory(from: string, to: string): Promise<void> {
-    // Check first, because a rename across mounts fails with EXDEV even if the source is missing.
+    // A missing source is not an error. Check for it first, because a rename across mounts would report EXDEV instead
+    // of ENOENT.
     if ((await this.kindOf(from)) !== undefined) await rename(from, to);
   },
 

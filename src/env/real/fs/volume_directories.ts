@@ -29,7 +29,8 @@ export const realVolumeDirectories = {
   async remove(path: string): Promise<void> {
     const [mountPoint] = await mountsBelow(path);
     if (mountPoint !== undefined) throw new Error(`Cannot remove ${path}: something is mounted at ${mountPoint}`);
-    // Use a child process, because removing a large tree would occupy the threads that the store's writes need.
+    // Use a child process, because removing a large tree in this process would occupy the I/O thread pool and delay
+    // writes to the cluster's data store.
     await runCommand("rm", ["-rf", "--one-file-system", "--", path]);
     await syncPath(dirname(path)).catch((error: unknown) => {
       if (codeOf(error) !== "ENOENT") throw error;

@@ -3,7 +3,7 @@ import { Readable } from "node:stream";
 import { pipeline } from "node:stream/promises";
 import type { CommandRunner } from "../../command_runner.ts";
 
-/** Returns an empty output stream that throws the same error as `ended`. */
+/** Returns an output stream without data. Reading it throws the error with which `exited` rejects. */
 const failingOutput = (ended: Promise<unknown>): AsyncIterable<Uint8Array> => ({
   [Symbol.asyncIterator]: () => ({ next: () => ended.then(() => ({ done: true, value: undefined })) }),
 });

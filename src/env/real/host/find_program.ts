@@ -22,7 +22,9 @@ export function findProgram(name: string, otherDirectories: readonly string[] = 
   return directories.map((directory) => `${directory}/${name}`).find(isExecutable);
 }
 
-/** Like Docker's CLI, also finds a plugin that was installed by hand in the user's Docker directory. */
+/**
+ * Returns the path of Docker's buildx plugin. Like Docker's CLI, this also searches the user's own plugin directory.
+ */
 export function findBuildx(): string | undefined {
   const userPlugins = `${process.env.DOCKER_CONFIG || `${homedir()}/.docker`}/cli-plugins`;
   return findProgram("docker-buildx", [...dockerPluginDirectories, userPlugins]);

@@ -15,8 +15,9 @@ async function readFirstAvailable(...paths: string[]): Promise<string> {
 }
 
 /**
- * Returns a resolv.conf without loopback servers, which pods cannot reach. systemd-resolved lists the upstream servers
- * of its stub in a separate file.
+ * Returns the host's resolv.conf without loopback nameservers, which pods cannot reach. If there are no other
+ * nameservers, returns systemd-resolved's file of upstream servers instead. If that file is missing, returns
+ * resolv.conf unchanged.
  */
 async function resolvConf(): Promise<string> {
   const text = await readFirstAvailable("/etc/resolv.conf");

@@ -18,7 +18,7 @@ const checkEveryMs = 5000;
 const idleCpuMs = 250;
 /**
  * The number of consecutive idle checks before memory is first released. It is low because startup code rarely runs
- * again.
+ * again, so its compiled form can be discarded early.
  */
 const idleChecksAfterStart = 1;
 /**
@@ -26,17 +26,17 @@ const idleChecksAfterStart = 1;
  * compiled code.
  */
 const idleChecksAfterWork = 12;
-/** The CPU time after which there is enough garbage to be worth releasing. */
+/** Memory is released only after this much CPU time was spent on work, because less work leaves too little garbage. */
 const minWorkMs = 500;
 /**
- * The largest heap that is shrunk. Shrinking pauses the process for longer as the heap grows (30 to 60 ms for 30 MB
- * after startup, and less later), so a larger heap is left to the garbage collector.
+ * Heaps above this size are not shrunk, because shrinking pauses the process, and the pause grows with the heap. For a
+ * 30 MB heap, the first shrink takes 30 to 60 ms, and later shrinks take less.
  */
 export const maxHeapBytes = 192 * 2 ** 20;
 /**
  * The CPU time that counts as heavy work. Heavy work leaves data that expires later: watch cache entries expire within
  * three minutes, and the store's history within eleven minutes. Memory is therefore released `extraReleases` more
- * times, every `idleChecksBetweenRepeats` checks (2.5 minutes).
+ * times, every `idleChecksPerExtraRelease` checks (2.5 minutes).
  */
 const heavyWorkMs = 5000;
 const extraReleases = 5;
@@ -45,8 +45,8 @@ const idleChecksBetweenRepeats = 30;
 /**
  * Releases unused memory once the process has been idle for a few seconds after startup, or for a minute after later
  * work. Startup and bursts of work leave 10 to 25 MB of unused compiled code and garbage, which is not collected while
- * nothing is allocated. The cost is that the next load starts at a quarter of the normal speed, and takes a second to
- * reach full speed.
+ * nothing is allocated. The cost is recompilation: when work resumes, the process starts at a quarter of its normal
+ * speed and takes a second to reach full speed.
  */
 export function releaseMemoryWhenIdle(clock: Clock, memory = processMemory): void {
   if (memory === undefined) return;

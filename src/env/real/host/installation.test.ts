@@ -19,7 +19,10 @@ const script = join(import.meta.dirname, "../../../../packaging/install.sh");
 let directory = "";
 let root = "";
 
-/** Builds a release archive with a fake executable whose `doctor` command exits with $FOUND, or 0. */
+/**
+ * Builds a release archive with a fake executable. Its `doctor` command (the host check) exits with $DOCTOR_EXIT_CODE,
+ * which defaults to 0.
+ */
 beforeAll(() => {
   directory = mkdtempSync(join(tmpdir(), "wherry-install-"));
   root = join(directory, "root");

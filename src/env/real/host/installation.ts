@@ -47,7 +47,8 @@ export async function removeInstallation(root = "/"): Promise<void> {
   const files = await installedFiles(root);
   for (const path of [...files, installedListPath]) {
     await rm(join(root, path), { force: true });
-    // Remove only empty directories below /usr/local/share. The system needs the others even if they are empty.
+    // Remove empty parent directories, but only below /usr/local/share. The system needs directories such as
+    // /usr/local/bin even if they are empty.
     for (let directory = dirname(path); directory.startsWith("/usr/local/share/"); directory = dirname(directory))
       if (
         !(await rmdir(join(root, directory)).then(

@@ -1,8 +1,8 @@
 import type { Clock } from "../../clock.ts";
 
 /**
- * How long JIT compilation is delayed. This covers the process's startup, which takes a fraction of a second including
- * the start of pods, or longer on a slow host.
+ * How long JIT compilation is delayed. Starting the process and its pods normally takes a fraction of a second, so this
+ * leaves a margin for slow hosts.
  */
 const jitDelayMs = 3000;
 /**

@@ -62,7 +62,8 @@ export async function runOrThrow(command: string, args: readonly string[], input
   const result = await run(command, args, input);
   if (result.code === 0) return result.stdout;
   const commandLine = [command, ...args].join(" ");
-  // Omit a long input, such as the rules of thousands of Services. nft quotes the line that it rejects.
+  // Omit a long input, such as the nftables rules for thousands of Services. nft's own error message already quotes the
+  // rejected line.
   const quotedInput = input === "" || input.length > maxQuotedLength ? "" : ` with input:\n${input.trim()}\n`;
   throw new Error(
     `Command "${commandLine}"${quotedInput} failed with exit code ${result.code}: ${result.stderr.trim().slice(0, maxQuotedLength)}`,

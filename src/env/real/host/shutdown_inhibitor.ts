@@ -29,6 +29,7 @@ export interface ShutdownInhibitorOptions {
   readonly log: Log;
   /** A path that exists only if systemd is the init system. */
   readonly bootedPath?: string;
+  /** The path of the logind drop-in file to write. */
   readonly settingsPath?: string;
 }
 
@@ -45,7 +46,10 @@ export function createShutdownInhibitor({
     return Math.floor(Number(micros) / 1e6);
   }
 
-  /** Raises logind's limit, which is five seconds by default. Resolves to the limit that is in effect afterwards. */
+  /**
+   * Raises logind's limit on the shutdown delay, which is five seconds by default. Resolves to the limit that is in
+   * effect afterwards.
+   */
   async function raiseDelayLimit(seconds: number): Promise<number> {
     let limitSeconds = await maxDelaySeconds();
     if (limitSeconds >= seconds) return limitSeconds;
@@ -85,6 +89,10 @@ export function createShutdownInhibitor({
   }
 
   return {
+    /**
+     * Waits until the host begins to shut down, and delays the shutdown by up to `seconds`. Resolves to the delay that
+     * logind allows, and a function that lets the shutdown continue.
+     */
     async waitForShutdown(
       seconds: number,
       signal: AbortSignal,

@@ -14,9 +14,10 @@ const processHeap: Heap = {
 };
 
 /**
- * Returns a function to call with the size of each part of a large transfer. It collects garbage every few megabytes.
- * Decoding leaves several copies of each part, and Bun lets more than 100 MB of them accumulate before it runs a full
- * collection. A larger heap is collected less often, because each pause is longer.
+ * Limits memory use during a large transfer. Call the returned function with the size of each chunk, and it collects
+ * garbage every few megabytes. This is needed because decoding leaves several copies of each chunk, and Bun lets more
+ * than 100 MB of copies accumulate before a full collection. A larger heap is collected less often, because each pause
+ * is longer.
  */
 export function transferGarbageCollector(heap = processHeap): (transferredBytes: number) => void {
   let remainingBytes = minIntervalBytes;

@@ -66,7 +66,7 @@ test("a server is trusted if caPem holds its CA or its own certificate", async (
   const address = server.address();
   const port = typeof address === "object" && address !== null ? address.port : 0;
   try {
-    // Requests with repeated headers use undici, and the others use fetch.
+    // Test both transports: a request with repeated headers uses undici, and any other request uses fetch.
     for (const headers of [new Headers(), new Headers({ "impersonate-group": joinHeaderValues(["a", "b"]) })]) {
       const get = (caPem: string, serverName = "hook.example") =>
         realHttpClient.fetch(`https://127.0.0.1:${port}/`, { headers, tls: { caPem, serverName } });

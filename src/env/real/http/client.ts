@@ -30,8 +30,8 @@ function httpClient(proxyForInternalUrl: (url: string) => string | undefined, lo
 export const realHttpClient: HttpClient = httpClient((url) => proxyFor(url, process.env));
 
 /**
- * Creates the HTTP client for servers. Requests to pods and other servers never use a proxy. Failed outbound calls are
- * logged.
+ * Creates the HTTP client that Wherry servers use. Requests to pods and other servers never use a proxy. Failed
+ * outbound calls are logged.
  */
 export function clusterHttpClient(log?: Log): HttpClient {
   return httpClient(() => undefined, log);

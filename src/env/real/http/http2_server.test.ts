@@ -45,7 +45,7 @@ async function start(fetch: HttpHandler["fetch"]): Promise<ClientHttp2Session> {
   return session;
 }
 
-/** Returns the response's status and body, or "cut off" if the stream was reset. */
+/** Returns the response's status and body, or "reset" if the stream was reset. */
 function responseOf(stream: ClientHttp2Stream): Promise<string> {
   return new Promise((resolve) => {
     let text = "";
@@ -165,7 +165,10 @@ test("a response body that fails resets only its own stream", async () => {
   expect(await responseOf(client.request({ ":path": "/" }))).toBe("200 well");
 });
 
-/** Sends raw frames that a client library would not send. Returns each stream's reset or response. */
+/**
+ * Sends raw frames that a client library would not send. Returns one event for each stream reset or response from the
+ * server.
+ */
 async function sendFrames(port: number, ...frames: Uint8Array[]): Promise<string[]> {
   const socket = await new Promise<TLSSocket>((resolve) => {
     const options = { host: "127.0.0.1", port, ca: ca.certificatePem, ALPNProtocols: ["h2"] };
@@ -186,7 +189,7 @@ async function sendFrames(port: number, ...frames: Uint8Array[]): Promise<string
     ),
   );
   socket.write(Buffer.concat([preface, frame(frameType.settings, 0, 0, settingsPayload()), ...frames]));
-  // Wait for the first reaction, then ping: any further reactions arrive before the ping's ACK.
+  // Wait for the first event, then send a ping. Any further events arrive before the ping's ACK.
   await firstReaction(socket, reactions);
   socket.write(frame(frameType.ping, 0, 0, Buffer.alloc(8)));
   await pingAcked;

@@ -76,6 +76,9 @@ export class Http2Session implements Http2ConnectionOwner {
     this.http2.closeGracefully(reason);
   }
 
+  /**
+   * Called when the client opens a stream. Returns the stream's owner, which is the object that receives its events.
+   */
   opened(stream: Http2Stream, headers: HeaderList, isEnd: boolean): StreamOwner {
     if (headers === oversizedHeaders) {
       this.http2.respond(stream, encodeHeaders([[":status", "431"]]), noBytes);
@@ -92,8 +95,10 @@ export class Http2Session implements Http2ConnectionOwner {
     return exchange;
   }
 
+  /** Called when the number of available streams changes. A server ignores this, because it opens no streams. */
   changed(): void {}
 
+  /** Called when the connection has closed. `isFault` means a protocol or internal error. */
   ended(reason: string, isFault: boolean): void {
     if (isFault) this.options.log.debug("closed a client's connection after an error", { reason });
   }
@@ -191,6 +196,7 @@ class Exchange implements StreamOwner {
         this.#wake = resolve;
       });
     });
+    // `onSent` also fires if the stream is aborted. In that case, stop reading the body.
     stream.onSent = cancel;
     await done;
     stream.onSent = undefined;
@@ -208,7 +214,7 @@ class Exchange implements StreamOwner {
     const declaredLength = this.#headers.get("content-length");
     if (declaredLength === null || Number(declaredLength) === this.#body.size) this.#body.end();
     else {
-      // RFC 9113, 8.1.1: the request is malformed, because an intermediary could frame it differently.
+      // Reject the request as malformed (RFC 9113, 8.1.1), because a proxy could disagree about where the body ends.
       this.#body.end(`The body has ${this.#body.size} bytes, but its Content-Length is ${declaredLength}`);
       this.#http2.reset(this.#stream, errorCode.protocolError);
       this.closed();
@@ -247,7 +253,10 @@ class IncomingBody {
     this.#wake?.();
   }
 
-  /** Merges small chunks, because a client may send one byte per frame and the windows count only the payload. */
+  /**
+   * Adds a chunk, merging small chunks to save memory. A client may send one byte per frame, and flow control does not
+   * limit the memory overhead of each chunk.
+   */
   #append(chunk: Uint8Array): void {
     const last = this.#chunks.length - 1;
     const lastChunk = this.#chunks[last];

@@ -8,8 +8,8 @@ import type { HttpHandler, Peer } from "../../http.ts";
 export const writeChunkBytes = 64 * 1024;
 
 /**
- * Returns a function to call with the size of each chunk of a long response. It yields to the event loop after every
- * `writeChunkBytes`, so that a fast client does not delay other requests until its response ends.
+ * Returns a function to call with the size of each chunk of a long response. That function yields to the event loop
+ * after every `writeChunkBytes`, so that a long response to a fast client does not starve other requests.
  */
 export function createChunkYielder(): (sentBytes: number) => Promise<void> | undefined {
   let bytesSinceYield = 0;
@@ -32,8 +32,8 @@ export function loggedPath(path = ""): string {
 }
 
 /**
- * Builds the request URL. Handlers use only its path and query, and the host comes from the client. Throws if the path
- * would change the host.
+ * Builds the request URL. The host is supplied by the client, and handlers use only the path and query. Throws if the
+ * path does not start with "/", because it would then become part of the host.
  */
 export function urlOf(host: string | undefined, path: string): string {
   if (!path.startsWith("/")) throw new Error("the request path must begin with /");

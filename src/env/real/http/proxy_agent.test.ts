@@ -71,6 +71,8 @@ test.each([
       ];
       const scenario = join(import.meta.dirname, "testdata/proxy_scenario.ts");
       const { stdout } = await promisify(execFile)(runtime, [...flags, scenario, ...urls], { env });
+      // For each URL, the script makes four HTTP requests ("page") and opens a WebSocket ("message"). It then makes one
+      // request that bypasses the proxy ("page"), and one with the wrong TLS server name ("refused").
       expect(stdout.trim()).toBe("page,page,page,page,message,page,page,page,page,message,page,refused");
     } finally {
       for (const server of [httpServer, httpsServer, proxyServer]) server.close();

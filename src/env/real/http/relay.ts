@@ -14,8 +14,8 @@ import { toWebStream } from "./readable_stream.ts";
 const dialTimeoutMs = 10_000;
 
 /**
- * The relay for servers. It uses node:http, because fetch would follow redirects, decompress bodies and reject
- * upgrades.
+ * The relay that Wherry servers use. It uses node:http, because fetch would follow redirects, decompress bodies and
+ * reject upgrades.
  */
 export const realHttpRelay: HttpRelay = { send: (relayed) => send(relayed, false) };
 
@@ -28,8 +28,8 @@ export const commandHttpRelay: HttpRelay = {
 };
 
 /**
- * Sends the request. If `agent` is false, a new connection is opened. Connections are not pooled, because the server
- * may just have closed a pooled connection, and the failed request could not be retried.
+ * Sends the request. If `agent` is false, a new connection is opened. Connections are not pooled, because a request
+ * fails if the server has just closed the pooled connection, and a relayed request cannot be retried.
  */
 function send(relayed: RelayedRequest, agent: Agent | false): Promise<RelayedResponse> {
   return new Promise((resolve, reject) => {

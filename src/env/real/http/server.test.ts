@@ -276,7 +276,7 @@ function floodingHandler() {
         }),
       ),
   };
-  /** Resolves when the writer has stopped. */
+  /** Resolves when the server has stopped pulling data from the response body. */
   const waitUntilStalled = async () => {
     for (let before = -1; produced.mebibytes !== before || produced.mebibytes === 0; ) {
       before = produced.mebibytes;
@@ -306,7 +306,7 @@ test("a slow reader applies backpressure over HTTP/1.1", async () => {
 test("a slow reader applies backpressure over HTTP/2", async () => {
   const { made: produced, handler, stalled } = floodingHandler();
   const session = connectHttp2(await start(handler), { ca: clusterCa.certificatePem });
-  // The stream is never read, so its flow-control window stays full.
+  // The stream is never read, so its flow-control window stays exhausted.
   const stream = session.request({ ":path": "/" });
   await new Promise((resolve) => stream.once("response", resolve));
   stream.pause();
@@ -571,7 +571,7 @@ test("an invalid Host header gets 400", async () => {
 
 const protocols = ["h2", "http/1.1"] as const;
 
-/** Sends a GET and returns the connection as soon as the response begins, without reading it. */
+/** Sends a GET and returns the socket as soon as data arrives, without reading the data. */
 async function startResponse(url: string, protocol: (typeof protocols)[number]): Promise<TLSSocket> {
   const options = { host: "127.0.0.1", port: Number(new URL(url).port), ca: clusterCa.certificatePem };
   const socket = connectTls({ ...options, ALPNProtocols: [protocol] });

@@ -154,7 +154,8 @@ async function listen(
     for (const [socket, activity] of connections) {
       const { activeRequests, idleSince, wasUsed, session } = activity;
       if (activeRequests > 0 || now - idleSince <= (wasUsed ? timeouts.idleMs : timeouts.firstRequestMs)) continue;
-      // HTTP/2 sends GOAWAY, so that the client retries a request that is in transit.
+      // On HTTP/2, send GOAWAY instead of destroying the socket, so that the client retries any request that it has
+      // just sent.
       if (session) session.sendGoAway("idle for too long");
       else socket.destroy();
     }
@@ -256,7 +257,7 @@ function toRequest(incoming: IncomingMessage, signal: AbortSignal, body = new Re
   return new Request(url, init);
 }
 
-/** A request's body as a stream that reads no further than its consumer does. */
+/** Exposes a request's body as a stream that reads from the socket only as fast as the handler consumes it. */
 class RequestBody {
   readonly #incoming: IncomingMessage;
   /**
@@ -399,6 +400,7 @@ function drained(outgoing: ServerResponse): Promise<void> {
   });
 }
 
+/** Sends a 101 response with the headers in `switchTo`, and then passes the connection to `serveRaw`. */
 async function switchProtocol(socket: Duplex, head: Buffer, { switchTo, serveRaw }: ProtocolSwitch): Promise<void> {
   let text = "HTTP/1.1 101 Switching Protocols\r\n";
   for (const [name, value] of switchTo) text += `${name}: ${value}\r\n`;

@@ -36,7 +36,8 @@ export async function send(
       path: target.pathname + target.search,
       method,
       headers: requestHeaders(target, init, body),
-      // undici restarts the headers timeout after each chunk, so a slow upload does not time out.
+      // Send a large body in chunks. undici restarts the headers timeout after each chunk, so a slow upload does not
+      // time out.
       body: body !== undefined && body.length > uploadChunkBytes ? Readable.from(chunksOf(body)) : (body ?? null),
       headersTimeout: limits.headersMs,
       bodyTimeout: limits.bodyIdleMs,
@@ -61,7 +62,10 @@ async function checkedAddresses(
   return addresses;
 }
 
-/** Replaces a connection's DNS lookup, which might return other addresses than those that were checked. */
+/**
+ * Returns a DNS lookup function that always yields the already checked `addresses`. A second real lookup could return a
+ * forbidden address.
+ */
 function fixedLookup(addresses: readonly string[]): LookupFunction {
   const all = addresses.map((address) => ({ address, family: isIP(address) }));
   return (_host, options, callback) =>
@@ -155,7 +159,7 @@ function responseOf(
   method: string,
   mapError: (error: unknown) => unknown,
 ): Response {
-  // The reader of the body gets the error. Without a listener, an error before the first read would be uncaught.
+  // Without this listener, an error before the first read would be uncaught. Reading the body still throws the error.
   body.on("error", () => undefined);
   const headers = new Headers();
   for (const [name, values = []] of Object.entries(received))
@@ -170,7 +174,7 @@ const connectErrorCodes =
 const permanentCodes = /CERT|SIGNATURE|ISSUER|ERR_SSL|ERR_TLS|INVALID|UND_ERR_PRX_TLS|UND_ERR_ABORTED/;
 
 function outboundError(error: unknown, target: URL, limits: TransportLimits, proxy: string | undefined): OutboundError {
-  // With several addresses, the error lists the failure of each.
+  // If several addresses were tried, the AggregateError has one error per address. Report the last error.
   const cause: unknown = error instanceof AggregateError ? error.errors.at(-1) : error;
   const code = cause instanceof Error && "code" in cause ? String(cause.code) : "";
   const message = cause instanceof Error ? cause.message : String(cause);

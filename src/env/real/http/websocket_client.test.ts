@@ -87,7 +87,7 @@ test.each(headerSets)(
     }
     http.close();
     expect(read).toBe(frames);
-    // The server is ahead only by the kernel's socket buffers and a small queue.
+    // With backpressure, the only unread frames are those in the kernel's socket buffers and the client's small queue.
     expect(maxUnreadFrames).toBeLessThan(frames / 2);
   },
   30_000,

@@ -16,8 +16,8 @@ export const realWebSocketClient: WebSocketClient = {
   async connect(url, options) {
     const { protocols, headers = {}, tls = {} } = options;
     const headerEntries = Object.entries(headers).map(([name, value]) => [name, toNodeHeader(value)] as const);
-    // Use Wherry's own upgrade code if a header is repeated on Bun. Bun's client joins the values with commas, which
-    // would merge two impersonated groups into one.
+    // On Bun, use Wherry's own WebSocket client if a header is repeated. Bun's client joins the values with commas,
+    // which would merge two impersonated groups into one.
     const repeatsHeader = "Bun" in globalThis && headerEntries.some(([, value]) => Array.isArray(value));
     if (repeatsHeader || tls.serverName !== undefined)
       return (await import("./websocket_upgrade.ts")).connectWebSocketViaRelay(url, options);
@@ -103,7 +103,7 @@ function connectionOf(socket: WebSocket): WebSocketClientConnection {
       }
     })(),
     close(code, reason) {
-      // Keep reading, because the peer's close frame is queued behind its data.
+      // Keep reading, because the peer's close frame arrives only after all the data that the peer has already sent.
       closing = true;
       socket.resume();
       socket.close(code, reason);

@@ -20,7 +20,7 @@ server.on("headers", (headers, request) => {
   if (protocol !== undefined && protocol !== "") headers.push(`Sec-WebSocket-Protocol: ${protocol}`);
 });
 
-/** Finishes the handshake, and resolves when the connection has been served. */
+/** Completes the handshake and calls `accept.serve`. Resolves when that call finishes or the socket closes. */
 export function acceptWebSocket(
   request: IncomingMessage,
   socket: Duplex,
@@ -28,8 +28,8 @@ export function acceptWebSocket(
   accept: WebSocketAccept,
 ): Promise<void> {
   negotiatedProtocols.set(request, accept.protocol);
-  // The ws library cannot parse "SPDY/3.1+portforward.k8s.io" because of the slash. So the header is hidden from ws,
-  // and the "headers" listener above writes the negotiated subprotocol.
+  // The ws library cannot parse the subprotocol "SPDY/3.1+portforward.k8s.io" because of the slash. So the header is
+  // hidden from ws, and the "headers" listener above writes the negotiated subprotocol.
   delete request.headers["sec-websocket-protocol"];
   return new Promise((resolve, reject) => {
     socket.once("close", resolve);

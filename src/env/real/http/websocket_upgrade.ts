@@ -13,7 +13,10 @@ import { realHttpRelay } from "./relay.ts";
 /** The GUID that a server appends to the client's key before hashing it (RFC 6455, section 1.3). */
 const keySuffix = "258EAFA5-E914-47DA-95CA-C5AB0DC85B11";
 
-/** A WebSocket client that can send repeated headers, which Bun's built-in client would join. */
+/**
+ * Opens a WebSocket using `relay`, the HTTP client that sends requests unchanged. This client can send a header several
+ * times, whereas Bun's built-in client would join the values with commas.
+ */
 export async function connectWebSocketViaRelay(
   url: string,
   { protocols, headers = {}, tls }: WebSocketConnectOptions,
@@ -68,7 +71,7 @@ function connectionOver(raw: RawConnection, protocol: string): WebSocketClientCo
   const close = (payload: Uint8Array) => {
     if (!isClosing) void send(opcodes.close, payload);
     isClosing = true;
-    // Keep reading, because the peer's close frame is queued behind its data.
+    // Keep reading, because the peer's close frame arrives only after all the data that the peer has already sent.
     resumeReading();
   };
 

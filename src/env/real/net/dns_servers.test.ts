@@ -20,6 +20,7 @@ test("DNS servers follow changes to resolv.conf, and systemd-resolved's stub is 
     resolvConfPath,
     "search lan\nnameserver 192.0.2.1\n  nameserver 2001:db8::1 # home\nnameserver 127.0.0.1\n",
   );
+  // The empty list is still cached, because the files are checked at most once a second.
   expect(servers()).toEqual([]);
   await clock.advance(1000);
   expect(servers()).toEqual(["192.0.2.1:53", "2001:db8::1:53", "127.0.0.1:53"]);

@@ -16,8 +16,8 @@ const renewEveryMs = 3000;
 const readInterfacesEveryMs = 2000;
 /**
  * The script of the guard, a watchdog process that removes the address if Wherry crashes or stalls. The guard removes
- * the address when its input is closed or has been silent for 1.2 s. If it reads "stay", it exits without removing the
- * address. The script needs bash, because dash's `read` has no timeout.
+ * the address when its standard input closes, or when no line arrives for 1.2 s. The line "stay" makes the guard exit
+ * and leave the address in place. The script needs bash, because dash's `read` has no timeout.
  */
 const guardScript = `trap "" TERM INT HUP
 while read -r -t 1.2 word; do [ "$word" = stay ] && exit; done
@@ -114,7 +114,8 @@ export class FloatingAddress {
     );
     guard.on("exit", () => {
       if (this.#guard !== guard) return;
-      // This process was stalled, and the guard has removed the address.
+      // The guard exited by itself, so it timed out during a stall of this process and removed the address. Make the
+      // next `addOrRenew` call add the address again.
       this.#guard = undefined;
       this.#renewedMs = Number.NEGATIVE_INFINITY;
     });
@@ -144,8 +145,10 @@ export class FloatingAddress {
   }
 
   /**
-   * Returns the ARP results since the last call, and sends new probes. `holderMac` is the MAC address of another host
-   * that uses the floating address. `sawOtherHost` is whether any other host sent an ARP packet.
+   * Summarizes the ARP packets received since the last call, and sends a new probe for the floating address. If any
+   * `neighbours` are given, they and the default gateways are probed too.
+   * - `holderMac`: the MAC address of another host that is using the floating address, if any.
+   * - `sawOtherHost`: whether any other host sent an ARP packet.
    */
   poll(neighbours: readonly string[]): { readonly holderMac: string | undefined; readonly sawOtherHost: boolean } {
     const localMacs = new Set(Object.values(this.#interfaces).flatMap((entries = []) => entries.map(({ mac }) => mac)));

@@ -39,7 +39,8 @@ export function callGrpc(
     const onAbort = () => fail(new Error("i/o timeout"));
     if (signal.aborted) return onAbort();
     signal.addEventListener("abort", onAbort, { once: true });
-    // A destroyed session may still emit an error, which would crash the process without a listener.
+    // Keep this listener even after cleanup: a destroyed session may still emit an error, and an unhandled error would
+    // crash the process.
     session.on("error", fail);
 
     const stream = session.request({

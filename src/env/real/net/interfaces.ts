@@ -4,8 +4,8 @@ import { realKernelFiles } from "../host/kernel_files.ts";
 type Interfaces = ReturnType<typeof networkInterfaces>;
 
 /**
- * The maximum age of the cached list. The cache must expire because some changes, such as an unplugged cable, do not
- * change any address.
+ * The maximum age of the cached list. A time limit is needed because some events, such as an unplugged cable, affect
+ * the interface list but leave the kernel's addresses unchanged.
  */
 const maxAgeMs = 60_000;
 

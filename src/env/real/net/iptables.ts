@@ -34,15 +34,16 @@ export function changeRules(tool: IptablesTool, verb: "-I" | "-D", rules: readon
 }
 
 /**
- * Returns the chain in which ACCEPT rules must be inserted to precede any rule that may block forwarding. Returns
- * undefined if nothing blocks forwarding. `saved` is the output of `iptables-save -t filter`.
+ * Returns the chain in which Wherry must insert its ACCEPT rules, so that they run before any rule that may block
+ * forwarding. Returns undefined if nothing blocks forwarding. `ruleDump` is the output of `iptables-save -t filter`.
  */
 export function blockingForwardChain(saved: string): "DOCKER-USER" | "FORWARD" | undefined {
   const foreignRules = saved
     .split("\n")
     .filter((line) => line.startsWith("-A FORWARD ") && !/--comment "?wherry/.test(line));
-  // Docker reserves DOCKER-USER for other software, and moves the rule that jumps to DOCKER-USER to the front of
-  // FORWARD at every start. The chain may be missing: firewalld removes Docker's chains if it starts after Docker.
+  // Prefer DOCKER-USER, which Docker reserves for other software. It always runs first, because Docker moves its jump
+  // rule to the top of FORWARD at every start. The chain may be missing: firewalld removes Docker's chains if it starts
+  // after Docker.
   if (foreignRules[0] === "-A FORWARD -j DOCKER-USER") return "DOCKER-USER";
   return foreignRules.length > 0 || /^:FORWARD DROP/m.test(saved) ? "FORWARD" : undefined;
 }

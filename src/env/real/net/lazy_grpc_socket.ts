@@ -14,6 +14,7 @@ import { describeError, type Log } from "../../log.ts";
 const maxPathBytes = 107;
 
 export async function listenLazily(path: string, methods: GrpcMethods, clock: Clock, log: Log) {
+  // The gRPC server replaces this placeholder with its own connection handler once it has loaded.
   let accept: (socket: Socket) => void = (socket) => socket.destroy();
   const connections = (handler: typeof accept) => {
     accept = handler;

@@ -11,7 +11,9 @@ import { readKernelRoutes } from "./kernel_routes.ts";
 
 interface AssignedAddress {
   readonly address: string;
-  /** Whether another host may take over the address. If so, it is removed when this process exits. */
+  /**
+   * Whether another host may take over the address. Such an address is removed from this host when this process exits.
+   */
   readonly hasStandby: boolean;
 }
 
@@ -55,9 +57,9 @@ export function hostAddresses(interfaces = cachedInterfaces()): string[] {
 }
 
 /**
- * Returns the device to assign an address to. `lo` is preferred: the kernel then replies to ARP for the address on
- * every interface, and network managers do not remove it. If arp_ignore is set, the address must be on the interface
- * itself.
+ * Returns the device to assign an address to. `lo` is preferred: the kernel still replies to ARP requests for the
+ * address on every interface, and network managers leave addresses on `lo` alone. If the arp_ignore sysctl is set, the
+ * address must be on `networkInterface` instead.
  */
 export function deviceFor(networkInterface: NetworkInterface | undefined): string {
   if (networkInterface === undefined) return "lo";
@@ -79,6 +81,7 @@ export function defaultGateways(): string[] {
 export class LoadBalancerAddresses {
   readonly #log: Log;
   #socket: ArpSocket | undefined;
+  /** The guard: a shell process that removes the `hasStandby` addresses if this process dies. */
   #guard: ChildProcess | undefined;
   #arpUnavailable = false;
 
@@ -92,7 +95,7 @@ export class LoadBalancerAddresses {
   async setAddresses(addresses: readonly AssignedAddress[]): Promise<void> {
     const present = this.#currentAssignments();
     if (addresses.length === 0 && present.length === 0) return;
-    /** The arguments for `ip address`. */
+    /** Formats an assignment as `ip address` expects it, such as "192.0.2.100/32 dev lo". */
     const addressArguments = ({ address }: AssignedAddress) => `${address}/32 dev ${deviceFor(interfaceFor(address))}`;
     const assignments = addresses.map(addressArguments);
     const stale = present.filter((assignment) => !assignments.includes(assignment));
@@ -165,8 +168,10 @@ export class LoadBalancerAddresses {
   }
 
   /**
-   * Sends ARP probes. Returns the addresses that other hosts have used in ARP packets since the last call, and the
-   * addresses that were probed now.
+   * Sends ARP probes for `targets`. If `neighbours` is given, those hosts and the default gateways are probed too.
+   * Returns:
+   * - `addresses`: the sender IPs of the ARP packets received from other hosts since the last call.
+   * - `probed`: the IPs for which this call sent a probe.
    */
   async poll(
     targets: readonly string[],

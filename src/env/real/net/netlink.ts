@@ -10,7 +10,7 @@ export interface Netlink {
   request(message: Uint8Array): NetlinkMessage[];
   /** Sends a dump request and returns all messages. */
   dump(message: Uint8Array): NetlinkMessage[];
-  /** Like `dump`, but yields messages as they arrive. Send no other request until it has finished. */
+  /** Like `dump`, but yields messages as they arrive. Send no other request until the dump has finished. */
   streamDump(message: Uint8Array): Generator<readonly NetlinkMessage[]>;
   close(): void;
 }

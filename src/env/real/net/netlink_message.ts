@@ -37,7 +37,9 @@ export interface MessageHeader {
   readonly flags: number;
   /** The address family, such as 2 for AF_INET. */
   readonly family: number;
-  /** In a batch message, the subsystem that the batch is for. */
+  /**
+   * The `res_id` field of the netfilter header. In a message that begins or ends a batch, it holds the subsystem ID.
+   */
   readonly resource?: number;
 }
 

@@ -17,6 +17,7 @@ test("the helper forwards concurrent connections and half-closes to a loopback l
   await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
   const address = server.address();
   const port = address !== null && typeof address === "object" ? address.port : 0;
+  // "inner-door" is the internal subcommand that runs the namespace helper.
   const dialer = new NetnsDialer({ executable: process.execPath, args: [main, "inner-door"] });
   try {
     const exchange = async (text: string) => {

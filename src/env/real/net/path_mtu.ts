@@ -33,8 +33,8 @@ export function encodeEcho(id: number, sequence: number, bytes: number): Uint8Ar
 }
 
 /**
- * Parses the reply to the echo request with this `id` and `sequence`, or an ICMP Fragmentation Needed error with the
- * next hop's MTU. Returns undefined for any other packet.
+ * Interprets a packet as a response to the echo request with this `id` and `sequence`. Returns "arrived" for an echo
+ * reply, the next hop's MTU for an ICMP Fragmentation Needed error, and undefined for any other packet.
  */
 export function parseEchoReply(
   packet: Uint8Array,
@@ -50,7 +50,7 @@ export function parseEchoReply(
     view.readUInt16BE(echoOffset + 6) === sequence;
   if (view[at] === echoReply) return matchesProbe(at) ? "arrived" : undefined;
   if (view[at] !== destinationUnreachable || view[at + 1] !== fragmentationNeeded) return undefined;
-  // The error quotes the dropped packet.
+  // An ICMP error quotes the start of the dropped packet, which identifies the probe.
   const quotedOffset = at + 8;
   return matchesProbe(quotedOffset + ((view[quotedOffset] ?? 0) & 15) * 4)
     ? { mtu: view.readUInt16BE(at + 6) }
@@ -84,7 +84,10 @@ export async function measurePathMtu(address: string, linkMtu: number): Promise<
 
 let sequence = 0;
 
-/** Returns whether a packet of this size arrives, or the MTU that a router reported. */
+/**
+ * Sends a probe of `size` bytes. Returns true if it arrives and false if it is lost. If a router rejects it as too
+ * large, returns the MTU that the router reported.
+ */
 async function probeSize(libc: Libc, fd: number, address: string, size: number): Promise<boolean | number> {
   const to = Uint8Array.from([abi.AF_INET, 0, 0, 0, ...ipv4Octets(address), 0, 0, 0, 0, 0, 0, 0, 0]);
   const id = process.pid & 0xffff;

@@ -19,7 +19,7 @@ export function dialFailure(error: Error): string {
 }
 
 /**
- * Replaces a connection error from Bun's fetch, whose message is generic, with one in Go's format. Other errors are
+ * Converts a connection error from Bun's fetch to Go's format, because Bun's message is generic. Other errors are
  * returned unchanged.
  */
 export function withDialFailure(error: unknown, url: string): unknown {

@@ -9,8 +9,8 @@ interface AddressResolver {
 const missingRecordCodes: ReadonlySet<string> = new Set(["ENOTFOUND", "ENODATA", "NXDOMAIN"]);
 
 /**
- * Looks up the A and AAAA records of `host`. /etc/hosts is not consulted, because other clients do not see it. Throws
- * if no address is found and a lookup failed for a reason other than a missing record.
+ * Looks up the A and AAAA records of `host`. /etc/hosts is not consulted, because the result must match what clients on
+ * other hosts resolve. Throws if no address is found and a lookup failed for a reason other than a missing record.
  */
 export async function publicAddressesOf(
   host: string,

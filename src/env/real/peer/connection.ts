@@ -1,6 +1,6 @@
 /**
  * One TLS connection to a peer (another cluster member). Handles the initial hello message, heartbeats and the send
- * queue.
+ * queue. Two peers may have several connections, because both can dial. Only one connection is chosen to carry data.
  */
 
 import type { TLSSocket } from "node:tls";
@@ -16,13 +16,13 @@ import {
   protocolVersion,
 } from "./frames.ts";
 
-/** How often the network calls `tick` of each connection. */
+/** The interval at which the connection's owner calls `tick`. */
 export const tickMs = 500;
 /** The number of ticks without incoming data before a ping is sent: 1 s. */
 const pingAfterTicks = 2;
 /** The number of ticks without incoming data before the connection is closed: 3 s. */
 const deadAfterTicks = 6;
-/** A connection is closed if no hello arrives within 5 s, or if it is not then chosen to carry data within 5 s. */
+/** The time limit (5 s) for each setup step: first receiving the peer's hello, then being chosen to carry data. */
 const unusedLimitTicks = 10;
 /** The time allowed for flushing after the connection ends: 1 s. */
 const lingerTicks = 2;
@@ -53,8 +53,10 @@ export interface ConnectionOwner {
 }
 
 /**
- * "greeting": waiting for the peer's hello. "waiting": not yet chosen to carry data. "up": in use. "over": closing or
- * closed.
+ * - "greeting": waiting for the peer's hello.
+ * - "waiting": not yet chosen to carry data.
+ * - "up": carrying data.
+ * - "over": closing or closed.
  */
 type State = "greeting" | "waiting" | "up" | "over";
 
@@ -81,6 +83,7 @@ export class PeerConnection {
   #flushIsDue = false;
   #quietTicks = 0;
   #ticks = 0;
+  /** The payload (a timestamp) of the ping sent by `probe`, until the matching pong arrives. */
   #probeToken: number | undefined;
   #roundTripMs: number | undefined;
 
@@ -129,8 +132,8 @@ export class PeerConnection {
   }
 
   /**
-   * Starts sending frames on this connection. The side that chose the connection sets `notifyPeer`, to send a `use`
-   * message.
+   * Marks this connection as the one that carries data. Set `notifyPeer` if this side made the choice; the peer is then
+   * sent a `use` message.
    */
   use(notifyPeer: boolean): void {
     this.#state = "up";
@@ -169,7 +172,7 @@ export class PeerConnection {
       if (this.#ticks >= lingerTicks) this.#socket.destroy();
       return;
     }
-    // Count quiet ticks even before the connection is in use, so that choosing it does not restart its timeout.
+    // Count quiet ticks during setup too, so that the silence timeout does not restart when the connection is chosen.
     this.#quietTicks++;
     if (this.#state !== "up") {
       if (this.#ticks >= unusedLimitTicks) this.#closeAndNotify(this.#hello === undefined ? "no hello" : "no decision");
@@ -212,8 +215,9 @@ export class PeerConnection {
       const [firstMessage] = messages;
       this.#socket.write(messages.length === 1 && firstMessage ? firstMessage : Buffer.concat(messages, bytes), () => {
         this.#writingBytes -= bytes;
-        // While the queue is backed up, a ping waits behind it, so a completed write counts as a heartbeat instead. At
-        // other times a completed write proves nothing, because the kernel accepts it even if the peer is down.
+        // While the queue is backed up, pings are delayed, so treat a completed write as proof that the peer is alive.
+        // At other times a completed write proves nothing, because the kernel buffers the data even if the peer is
+        // down.
         if (this.#isBackedUp) this.#quietTicks = 0;
         if (this.#sendQueue.length > 0) this.#flush();
         else if (this.#state === "over") this.#socket.end();

@@ -26,7 +26,7 @@ test("each dial failure reason is logged only once until the peer reconnects", (
   dialer.recordSuccess();
   failRepeatedly();
   expect(lines.length).toBe(4);
-  // A failure at another address does not clear the rejection at the first.
+  // The first address rejects the handshake. That rejection is still remembered after a second address fails.
   dialer.recordFailure("192.0.2.1:2380", "not admitted", true);
   dialer.recordFailure("other:2380", "getaddrinfo ENOTFOUND other", false);
   expect(dialer.hasFailedFor("not admitted")).toBe(true);

@@ -8,8 +8,8 @@ import type { KeyPair } from "../../pki.ts";
 import type { Random } from "../../random.ts";
 
 /**
- * The TCP connect timeout. It is short because a new attempt replaces a lost SYN sooner than the kernel would
- * retransmit it.
+ * The TCP connect timeout. It is short because, if a SYN is lost, dialling again is faster than waiting for the kernel
+ * to retransmit.
  */
 const connectTimeoutMs = 1000;
 /** The TLS handshake timeout. */
@@ -44,8 +44,8 @@ export class Dialer {
   /** The reason for the last failure at each address. */
   readonly #lastFailures = new Map<string, string>();
   /**
-   * The address and reason pairs already logged. Each is logged once until the peer reconnects, even if reasons
-   * alternate, as they do when a cable is unplugged.
+   * The failures that have been logged, as "ADDRESS REASON". Each is logged only once until the peer reconnects.
+   * Remembering only the last failure would not be enough, because reasons alternate when a cable is unplugged.
    */
   readonly #loggedFailures = new Set<string>();
 
@@ -61,8 +61,8 @@ export class Dialer {
   }
 
   /**
-   * Whether any address last failed for this reason. One address is enough, because the peer's other addresses may
-   * simply be unreachable.
+   * Whether the latest attempt at any of the peer's addresses failed with `reason`. The addresses need not agree: the
+   * peer may reject this member at one address and be unreachable at the others.
    */
   hasFailedFor(reason: string): boolean {
     return [...this.#lastFailures.values()].includes(reason);

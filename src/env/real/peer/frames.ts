@@ -10,12 +10,15 @@ export const protocolVersion = 1;
 /** The message types of protocol version 1. */
 export const messageTypes = {
   hello: 0,
-  /** A frame passed to `send`. */
+  /** Application data: one frame passed to `PeerNetwork.send`. */
   data: 1,
   /** Eight bytes that the pong echoes. */
   ping: 2,
   pong: 3,
-  /** Marks this connection as the one that carries data. Sent by the peer that makes the choice (see pair.ts). */
+  /**
+   * Selects this connection to carry data, since two peers may have several connections. Sent by the peer with the
+   * lower public key (see pair.ts).
+   */
   use: 4,
   /** Announces that the sender is about to close. The payload is the reason, as text. */
   bye: 5,
@@ -84,8 +87,8 @@ export class ProtocolError extends Error {
 }
 
 /**
- * Splits incoming data into messages. The caller may keep a payload. A payload that fills less than half of its chunk
- * is copied, so keeping it retains at most twice its size in memory.
+ * Splits incoming chunks into messages. The caller may keep the payloads. A payload smaller than half of its chunk is
+ * copied, so that a small payload does not keep a large chunk in memory.
  */
 export class MessageReader {
   readonly #header = Buffer.alloc(headerBytes);
@@ -94,7 +97,10 @@ export class MessageReader {
   #partial: { readonly type: number; readonly payload: Uint8Array; length: number } | undefined;
   #hasReadFirstHeader = false;
 
-  /** Calls `onMessage` for each message until it returns false. Throws ProtocolError. */
+  /**
+   * Calls `onMessage` for each complete message, and stops if `onMessage` returns false. Throws ProtocolError on
+   * invalid data.
+   */
   read(chunk: Uint8Array, onMessage: (type: number, payload: Uint8Array) => boolean): void {
     let at = 0;
     while (at < chunk.length) {

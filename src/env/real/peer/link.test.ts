@@ -38,8 +38,8 @@ peerLinkContract("the real link", async () => ({
 }));
 
 describe("the real link", () => {
-  // If two peers have several connections, the peer with the lower public key decides which one to use, and the other
-  // peer follows.
+  // Two peers may have several connections. The peer with the lower public key (the decider) chooses which connection
+  // to use, and the other peer (the follower) accepts that choice.
   let deciderIdentity: PeerIdentity;
   let followerIdentity: PeerIdentity;
   const closers: (() => unknown)[] = [];
@@ -115,6 +115,7 @@ describe("the real link", () => {
     "a certificate without its private key is rejected, from a client and from a server (needs node)",
     async () => {
       const a = await open(deciderIdentity, [followerIdentity.publicKeySha256]);
+      // The forger presents the follower's certificate but signs with another key. It prints "accepted" if that works.
       const forger = await startForger(followerIdentity, a.network.port);
       closers.push(() => forger.stop());
       a.network.setPeers([{ publicKey: followerIdentity.publicKeySha256, addresses: [forger.address] }]);
@@ -205,6 +206,7 @@ describe("the real link", () => {
       socket.on("close", () => void closedCount++);
       closers.push(() => socket.destroy());
     }
+    // At most 64 unauthenticated connections are kept, so 16 of the 80 are closed.
     await until(() => connectedCount === 80 && closedCount === 16, "the excess connections to close");
     const b = await open(followerIdentity, [deciderIdentity.publicKeySha256]);
     dial(b, a);
@@ -340,7 +342,8 @@ describe("the real link", () => {
       const [localIdentity, peerIdentity] = reversed
         ? [followerIdentity, deciderIdentity]
         : [deciderIdentity, followerIdentity];
-      // Without ticks the old connection never times out, so only the new instance ID can replace it.
+      // This clock never ticks, so the old connection cannot time out. The node must detect the restart from the new
+      // instance ID in the peer's hello.
       const a = await open(localIdentity, [peerIdentity.publicKeySha256], manualHeartbeatClock().clock);
       const b = await open(peerIdentity, [localIdentity.publicKeySha256]);
       const proxy = await startProxyTo(a);

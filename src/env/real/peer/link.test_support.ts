@@ -1,4 +1,7 @@
-/** Fixtures for the real peer link's tests: raw peers, a connection that can be interrupted, and a fast clock. */
+/**
+ * Fixtures for the real peer link's tests: raw peers, a connection that can be interrupted, a manual heartbeat clock,
+ * and a key forger.
+ */
 
 import { spawn, spawnSync } from "node:child_process";
 import { createPrivateKey, generateKeyPairSync } from "node:crypto";
@@ -111,7 +114,7 @@ export function rawPeer(port: number, identity: KeyPair | undefined): Promise<Ra
   });
 }
 
-/** A TCP proxy to a port. When it is cut, it drops all data without notifying either side. */
+/** A TCP proxy to a local port. It can simulate network failures. */
 export class InterruptibleProxy {
   readonly #server: Server;
   readonly #pairs = new Set<{ readonly clientSide: Socket; readonly serverSide: Socket }>();
@@ -147,7 +150,7 @@ export class InterruptibleProxy {
     return `127.0.0.1:${this.#port}`;
   }
 
-  /** Cuts the existing connections. New connections still work. */
+  /** Stops forwarding data on the existing connections, without notifying either side. New connections still work. */
   cut(): void {
     for (const pair of this.#pairs) {
       this.#pairs.delete(pair);
@@ -179,8 +182,8 @@ export class InterruptibleProxy {
 }
 
 /**
- * Whether Node is installed. Forging a key needs Node, because its OpenSSL does not check that a private key matches
- * its embedded public key, whereas Bun's TLS does.
+ * Whether Node.js is installed. A forged key works only in Node.js, whose OpenSSL does not check that a private key
+ * matches its embedded public key. Bun's TLS rejects such a key.
  */
 export const canForge = spawnSync("node", ["--version"]).status === 0;
 
@@ -205,8 +208,9 @@ const forgerScript = `
   });`;
 
 /**
- * Presents the victim's certificate but signs with another key, as a client of `port` and as a server at `address`.
- * Prints "client: ..." or "server: ..." when it is rejected, and "believed" if it is accepted.
+ * Starts a forger: a process that presents the victim's certificate but signs with another key. The forger connects to
+ * `port` as a client, and also listens as a server on the returned `address`. It prints "client: ERROR" or "server:
+ * ERROR" for a failed handshake, and "accepted" for a successful handshake.
  */
 export async function startForger(victim: KeyPair, port: number) {
   const forged = { cert: victim.certificatePem, key: forgedKey(victim.privateKeyPem), port };
@@ -228,7 +232,7 @@ export function wasForgerRejected(side: "client" | "server", forger: { output():
   return new RegExp(`^${side}: .*decrypt error`, "m").test(forger.output());
 }
 
-/** A new private key whose `publicKey` field (RFC 5915) claims the public key of `privateKeyPem`. */
+/** Generates a new private key, but embeds the public key of `privateKeyPem` in its `publicKey` field (RFC 5915). */
 function forgedKey(privateKeyPem: string): string {
   const victim = createPrivateKey(privateKeyPem).export({ format: "jwk" });
   const forger = generateKeyPairSync("ec", { namedCurve: "P-256" }).privateKey.export({ format: "jwk" });

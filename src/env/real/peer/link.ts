@@ -28,13 +28,13 @@ import { encodeMessage, type Hello, messageTypes, protocolVersion } from "./fram
 import { Pair } from "./pair.ts";
 
 const handshakeTimeoutMs = 5000;
-/** The limit on unauthenticated connections. Beyond it, the oldest is closed. */
+/** The maximum number of connections whose TLS handshake is in progress. If there are more, the oldest is closed. */
 const maxHandshakes = 64;
-/** How long `close` and a rejection wait for the last bytes to be sent. */
+/** How long a closing connection may take to send its last bytes, at shutdown or after rejecting a peer. */
 const lingerMs = 1000;
 /**
- * How long this process remembers that a peer rejected it as a clone (a second process with the same key). This is
- * longer than the time between two dial attempts.
+ * A peer rejects this process as a clone if another process with the same key is already connected to that peer. Such a
+ * rejection is remembered for this long, which exceeds the time between two dial attempts.
  */
 const cloneRejectionTtlMs = 4000;
 
@@ -61,6 +61,9 @@ class RealPeerNetwork implements PeerNetwork, ConnectionOwner {
   readonly #publicKey: string;
   readonly #instance: string;
   readonly #dialers = new Map<string, Dialer>();
+  /**
+   * One Pair for each peer's key. A Pair chooses which of the connections to that peer (its candidates) carries data.
+   */
   readonly #pairs = new Map<string, Pair<PairCandidate>>();
   readonly #candidates = new Map<PeerConnection, PairCandidate>();
   /** Connections whose TLS handshake is in progress, by remote address. */
@@ -71,7 +74,7 @@ class RealPeerNetwork implements PeerNetwork, ConnectionOwner {
   readonly #names = new Map<string, string>();
   /** For each peer's key, when that peer last rejected this process as a clone. */
   readonly #rejectedAsCloneAtMs = new Map<string, number>();
-  /** For each peer's key, the most recent clone of that peer that tried to connect. */
+  /** The latest connection attempt by a clone of each peer, by the peer's key. */
   readonly #clones = new Map<string, { readonly address: string; readonly atMs: number }>();
   #server: Server | undefined;
   #port = 0;
@@ -161,6 +164,7 @@ class RealPeerNetwork implements PeerNetwork, ConnectionOwner {
       return {
         publicKey,
         connected: connection !== undefined,
+        // `refuses`: the peer does not admit this member. `hasOurKey`: the peer is connected to a clone of this member.
         refuses: connection === undefined && this.#dialers.get(publicKey)?.hasFailedFor(notAdmitted) === true,
         ...(this.#wasRejectedAsClone(publicKey) ? { hasOurKey: true } : {}),
         ...(clone && { clone: { address: clone.address, agoMs: this.monotonicMs() - clone.atMs } }),
@@ -251,7 +255,7 @@ class RealPeerNetwork implements PeerNetwork, ConnectionOwner {
     const from = remoteAddress(socket);
     this.#handshakes.delete(from);
     const key = keyOf(socket);
-    // If the key is this member's own, a peer's address routes back to this process.
+    // Reject this member's own key: it means that this process dialled a peer's address and reached itself.
     if (key !== undefined && key !== this.#publicKey && this.#handler.admits(key) && !this.#isClosed) {
       this.#register(new PeerConnection(socket, key, from, false, this));
       return;
@@ -320,6 +324,7 @@ class RealPeerNetwork implements PeerNetwork, ConnectionOwner {
   #getOrCreatePair(key: string): Pair<PairCandidate> {
     const existing = this.#pairs.get(key);
     if (existing !== undefined) return existing;
+    // Of two peers, the one with the lower key chooses the connection.
     const choosesConnection = this.#publicKey < key;
     const pair = new Pair<PairCandidate>(choosesConnection, {
       use: ({ connection }) => {
@@ -328,9 +333,8 @@ class RealPeerNetwork implements PeerNetwork, ConnectionOwner {
         const build = hello?.build === "" ? undefined : hello?.build;
         this.#effects.log.info("peer connected", { peer: this.#nameOf(key), address, build });
         this.#loggedRejections.delete(key);
-        // Of two peers, the one with the lower key chooses the connection. If the choosing process is a clone, each of
-        // its attempts appears to succeed until the other peer's rejection arrives. So do not reset the dial back-off
-        // if this process was just rejected as a clone.
+        // Do not reset the dial back-off if the peer has just rejected this process as a clone. A clone that chooses
+        // the connection gets this far on every attempt, because the rejection arrives only afterwards.
         if (!this.#wasRejectedAsClone(key)) this.#dialers.get(key)?.recordSuccess();
         this.#handler.connected?.(key);
       },

@@ -2,8 +2,9 @@ import { expect, test } from "bun:test";
 import { Pair } from "./pair.ts";
 
 /**
- * Creates a Pair, which chooses among the connections to one peer. The actions that it requests are recorded as "use
- * c1", "drop c2: reason" or "probe c1". In these tests, a "clone" is a second process with the peer's key.
+ * Creates a Pair, which tracks the connections to one peer and selects which to use. Only one of the two peers, the
+ * deciding side, makes that choice. The Pair's actions are recorded as strings such as "use c1" or "drop c2: reason". A
+ * connection's `instance` identifies the peer's process. A "clone" is a second process with the peer's key.
  */
 function createPair(isDecidingSide: boolean) {
   const actions: string[] = [];

@@ -20,8 +20,8 @@ export interface PairActions<C extends Candidate> {
   /** Closes a connection that is not needed. */
   drop(connection: C, reason: string): void;
   /**
-   * Reports a clone: a second process with the peer's key that keeps connecting while the connected process is still
-   * alive.
+   * Reports a clone: a second process with the peer's key. Called if that process connects repeatedly while the
+   * original process still responds.
    */
   reportClone(connection: C): void;
 }
@@ -33,9 +33,9 @@ export interface PairActions<C extends Candidate> {
 const probeLimitTicks = 3;
 
 /**
- * Selects the connection to use with one peer. Both sides may dial, even at the same time, and one may notice a closed
- * connection before the other does. So only the side with the lower key decides. It announces its choice on the chosen
- * connection.
+ * Selects the connection to use with one peer. Both sides may dial, even at the same time, and one side may notice a
+ * closed connection before the other does. So only the side with the lower public key decides. That side then notifies
+ * the other side over the chosen connection.
  *
  * A connection in use is replaced only if it stops responding, or if the peer has restarted on the same host. As a
  * result, peers that dial each other simultaneously keep the first connection and lose no data, and a clone cannot
@@ -48,8 +48,9 @@ export class Pair<C extends Candidate> {
   #inUse: C | undefined;
   #probeTicks = 0;
   /**
-   * The latest connection from a rival: another process that has the peer's key. A rival is reported as a clone only if
-   * it connects repeatedly, because a single connection may be a delayed one from a process that has exited.
+   * The latest connection from a rival, meaning a suspected clone: a process on another host that has the peer's key. A
+   * rival is reported as a clone only if it connects repeatedly, because a single connection may have arrived late from
+   * a process that has since exited.
    */
   #rival: { readonly connection: C; readonly isRepeated: boolean } | undefined;
 
@@ -92,7 +93,7 @@ export class Pair<C extends Candidate> {
     if (connection !== this.#inUse) return;
     if (this.#rival?.isRepeated) this.#actions.reportClone(this.#rival.connection);
     if (this.#rival !== undefined) this.#rival = { ...this.#rival, isRepeated: false };
-    // Keep the waiting connections, because the peer may be about to choose one.
+    // The non-deciding side keeps its waiting connections, because the peer may be about to choose one of them.
     if (!this.#isDecidingSide) return;
     for (const other of this.#waiting)
       this.#actions.drop(
@@ -132,9 +133,9 @@ export class Pair<C extends Candidate> {
   }
 
   /**
-   * On the non-deciding side, drops a rival's connection and returns true. The connection cannot be left waiting,
-   * because the deciding peer would send data on it immediately. If the rival is in fact the restarted peer, it dials
-   * again.
+   * Drops the connection and returns true if it comes from a rival. Only the non-deciding side calls this. That side
+   * cannot leave the connection waiting, because the rival would choose it and start sending data at once. Dropping is
+   * safe: if the rival is really the peer after a move to another host, it dials again.
    */
   #rejectRival(connection: C): boolean {
     if (!this.#noteRival(connection)) return false;

@@ -41,7 +41,7 @@ describe.skipIf(!existsSync(deno))("on Deno (needs Deno)", () => {
     for (const close of closers.splice(0)) await close();
   });
 
-  /** Starts a peer on Deno that admits and dials this process's key. */
+  /** Starts a peer on Deno. It accepts `bunIdentity` as its only peer, and dials that peer at `addresses`. */
   const startDenoPeer = async (addresses: readonly string[]) => {
     const args = ["run", "--allow-all", "--config", join(root, "deno.json"), join(testdata, "peer_process.ts")];
     const peer = spawn(deno, args, { stdio: ["pipe", "pipe", "inherit"] });
@@ -68,6 +68,7 @@ describe.skipIf(!existsSync(deno))("on Deno (needs Deno)", () => {
       const addresses = dials ? [] : [`127.0.0.1:${peer.port}`];
       bunPeer.network.setPeers([{ publicKey: denoIdentity.publicKeySha256, addresses }]);
       await until(() => bunPeer.frames.length >= 3, "frames from Deno");
+      // Send frame number 77. The Deno peer reports the latest frame number as `last` in its status.
       bunPeer.network.send(denoIdentity.publicKeySha256, Uint8Array.of(0, 0, 0, 77));
       await until(() => {
         peer.requestStatus();
@@ -77,6 +78,7 @@ describe.skipIf(!existsSync(deno))("on Deno (needs Deno)", () => {
   }
 
   test.skipIf(!canForge)("a certificate without its private key is rejected (needs node)", async () => {
+    // A forger presents the certificate but signs with another key. It prints "accepted" if that works.
     const client = await startForger(bunIdentity, (await startDenoPeer([])).port);
     closers.push(() => client.stop());
     await until(() => wasForgerRejected("client", client), "the refusal of a client");

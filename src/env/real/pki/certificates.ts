@@ -166,8 +166,9 @@ export function certificateIssuer(clock: Clock, random: Random): CertificateIssu
 const extendedUsage = { server: x509.ExtendedKeyUsage.serverAuth, client: x509.ExtendedKeyUsage.clientAuth };
 
 /**
- * Returns the CSR's subject, and throws if a value begins with "#". The x509 library parses such a value as hex-encoded
- * DER. An approved organisation could then turn into a different one, such as system:masters, in the certificate.
+ * Returns the CSR's subject. Throws if any of its values begins with "#", because the x509 library would decode that
+ * value as hex-encoded DER. The certificate could then name an organisation that was never approved, such as
+ * system:masters.
  */
 function subjectOf({ subjectName }: x509.Pkcs10CertificateRequest): x509.Name {
   const encodedValue = subjectName

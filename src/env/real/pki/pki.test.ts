@@ -107,7 +107,7 @@ test("a certificate is issued for a valid CSR, but a tampered CSR is rejected", 
 test.each([
   // A VisibleString, which only some parsers decode.
   ["1a0e", "system:masters"],
-  // A UTF8String whose text is the hex DER of another string.
+  // A UTF8String that contains "#" and the hex-encoded DER of "system:masters".
   ["0c21", "#0c0e73797374656d3a6d617374657273"],
 ])("rejects a CSR if its organisation would be re-encoded as a different value (%s)", async (header, text) => {
   await import("reflect-metadata");

@@ -5,8 +5,8 @@ import type { Random } from "../../random.ts";
 import { createStubRequest } from "./stub_request.ts";
 
 /**
- * ECDSA P-256 certificates. The library that creates them is loaded on first use, because it takes 10 MB of memory and
- * a node that already has its certificates does not need it.
+ * Creates and inspects ECDSA P-256 certificates. The x509 library is loaded on first use, because it takes 10 MB of
+ * memory and is not needed once a node has its certificates.
  */
 export function realPki(clock: Clock, random: Random): Pki {
   const loadIssuer = async () => {
@@ -38,7 +38,7 @@ export function realPki(clock: Clock, random: Random): Pki {
 
 function inspect(certificatePem: string): CertificateInfo {
   const certificate = new X509Certificate(certificatePem);
-  // Despite its type, `subject` is undefined if the subject is empty, as in Let's Encrypt's newer profiles.
+  // Despite its type, `certificate.subject` is undefined if the subject is empty, as in Let's Encrypt's newer profiles.
   const subject = (key: string) => valuesForKey(certificate.subject ?? "", /\n/, "=", key);
   const names = (key: string) => valuesForKey(certificate.subjectAltName ?? "", /, /, ":", key);
   return {

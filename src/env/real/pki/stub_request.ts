@@ -1,4 +1,7 @@
-/** Generates a pod's key, and a PKCS#10 request without a subject that proves possession of it. */
+/**
+ * Generates a private key for a pod certificate, and a stub PKCS#10 request. The stub has no subject: it only proves
+ * possession of the key.
+ */
 import { generateKeyPair, type KeyPairKeyObjectResult, sign } from "node:crypto";
 import { promisify } from "node:util";
 import { derTags, writeDer } from "../../../lib/der.ts";

@@ -2,8 +2,8 @@ import type { ConnectionOptions } from "node:tls";
 import type { ClientTls } from "../../http.ts";
 
 /**
- * TLS options that trust a CA bundle. As in Go, any certificate in the bundle is trusted, whether it is a CA's or the
- * server's own. Operators put both kinds in the caBundle of their webhooks.
+ * Returns TLS options that trust a CA bundle. As in Go, every certificate in the bundle is trusted, even a server's
+ * leaf certificate. This is needed because some operators put a leaf certificate in their webhook's caBundle.
  */
 export function caOptions(caPem: string | undefined): { ca?: string; allowPartialTrustChain?: boolean } {
   return caPem === undefined ? {} : { ca: caPem, allowPartialTrustChain: true };

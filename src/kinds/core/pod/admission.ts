@@ -27,9 +27,9 @@ export function isMirrorPod({ metadata }: Pick<NewPod, "metadata">): boolean {
 }
 
 /**
- * Sets a new pod's initial status, and the fields that Kubernetes' standard admission plugins set (the ServiceAccount
- * name, the default priority, DefaultTolerationSeconds). Pod templates do not get these fields. The ServiceAccount
- * token volume is added separately by the API server, because adding it requires reading the ServiceAccount.
+ * Sets a new pod's initial status. Also sets the ServiceAccount name, the default priority and the default tolerations,
+ * as Kubernetes' admission plugins do. Pod templates do not get these fields. The token volume is not added here. The
+ * API server adds it separately, because that step must read the ServiceAccount.
  */
 export function preparePod(pod: NewPod): void {
   const spec = pod.spec;
@@ -56,7 +56,10 @@ export function preparePod(pod: NewPod): void {
     ];
 }
 
-/** Restores the server-set fields that an update from a manifest omits. */
+/**
+ * Restores the fields that the server set at creation, if the update omits them. That happens when a manifest is
+ * re-applied.
+ */
 export function preparePodUpdate(
   pod: { spec?: PodSpec | undefined },
   old: { readonly spec: DeepReadonly<PodSpec> },
@@ -68,7 +71,8 @@ export function preparePodUpdate(
   const { resources } = pod.spec;
   if (old.spec.resources !== undefined && isSubsetOf(resources, old.spec.resources))
     pod.spec.resources = editable(old.spec.resources);
-  // Reuse the toleration durations that the pod got at creation, because they depend on the server's settings.
+  // Re-add the default tolerations with the durations that the pod got at creation. The durations are configurable, so
+  // they may differ from `defaultTolerationSeconds`.
   const previousSeconds = (key: string) =>
     Number(
       old.spec.tolerations?.find((toleration) => toleration.key === key && toleratesNoExecute(toleration, key))
@@ -85,7 +89,7 @@ function isSubsetOf(part: ResourceRequirements | undefined, full: DeepReadonly<R
   return sameValue({ ...part, requests, limits: { ...full.limits, ...part?.limits } }, full);
 }
 
-/** How long a pod stays on a node that is not ready or unreachable, unless it has its own toleration. */
+/** How long a pod stays on a node that is not ready or unreachable, unless the pod has its own toleration. */
 export interface TolerationSeconds {
   readonly notReady: number;
   readonly unreachable: number;

@@ -30,7 +30,10 @@ const containersOf = <T>({
   containers: readonly T[];
 }) => [...initContainers, ...containers];
 
-/** Copies each annotation to its container's field, unless the field is set or the pod already has that profile. */
+/**
+ * Copies each annotation to its container's `appArmorProfile`. A container is skipped if it already sets that field, or
+ * if it inherits the same profile from the pod.
+ */
 export function applyAppArmorAnnotations(spec: PodSpec, annotations: Readonly<Record<string, string>> = {}): void {
   for (const container of containersOf(spec)) {
     const value = annotations[appArmorAnnotationPrefix + container.name];

@@ -74,6 +74,7 @@ export function validateInitContainers(
     for (const [policyIndex, { restartPolicy }] of (container.resizePolicy ?? []).entries()) {
       if (restartPolicy !== "RestartContainer") continue;
       const detail = "must not be set to 'RestartContainer' for non-sidecar initContainers";
+      // `ratcheted` exempts stored objects that already violated this rule before it was added.
       errors.push(
         ...ratcheted([invalidValue(`${at}.resizePolicy[${policyIndex}].restartPolicy`, restartPolicy, detail)]),
       );

@@ -48,7 +48,7 @@ function defaultContainer(container: Container | EphemeralContainer): void {
   container.imagePullPolicy ||= defaultPullPolicy(container.image ?? "");
   container.terminationMessagePath ||= "/dev/termination-log";
   container.terminationMessagePolicy ||= "File";
-  // `resources` is always set, because it is not a pointer in Go and so Kubernetes always serializes it.
+  // Always set `resources`, because Kubernetes serializes the field even if it is empty (it is not a pointer in Go).
   container.resources ??= {};
   roundUp(container.resources.limits);
   roundUp(container.resources.requests);

@@ -2,8 +2,8 @@ import type { DeepReadonly } from "../../schema.ts";
 import type { PodCondition } from "../pod.ts";
 
 /**
- * The machine-readable reason why a pod is being disrupted. A Job's failure policy, for example, can ignore pods that
- * were terminated by a disruption.
+ * The reason of a pod's DisruptionTarget condition. A Job's failure policy, for example, can use that condition to
+ * ignore disrupted pods.
  */
 export type Disruption =
   | "EvictionByEvictionAPI"

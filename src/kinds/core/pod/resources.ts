@@ -4,8 +4,8 @@ import type { PodSpec } from "./spec.ts";
 
 /**
  * Returns a pod's effective requests or limits. For each resource, this is the larger of:
- * - the sum over all containers and sidecars
- * - the largest init container plus the sidecars that start before it
+ * - the sum over all regular containers and sidecars
+ * - the peak during initialization, when each init container runs alongside the sidecars that started before it
  * Pod-level resources override the result.
  */
 export function podResources(spec: DeepReadonly<PodSpec>, part: "requests" | "limits"): Quantities {

@@ -89,8 +89,8 @@ function checkWeight(weight: number, path: string): Errors {
 }
 
 /**
- * Validates a node selector term. Label values are validated only if `strict` is true, because a preferred term may
- * contain an invalid value (which never matches).
+ * Validates a node selector term. `validatesLabelValues` is false for a preferred term, where an invalid label value is
+ * allowed and simply never matches.
  */
 function validateNodeTerm(term: DeepReadonly<NodeSelectorTerm>, path: string, strict: boolean): Errors {
   const errors: Errors = [];

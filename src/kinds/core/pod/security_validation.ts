@@ -89,10 +89,7 @@ export function validateContainerSecurity(
 const sysctlName = "([a-z0-9]([-_a-z0-9]*[a-z0-9])?[\\./])*[a-z0-9]([-_a-z0-9]*[a-z0-9])?";
 const sysctlRegExp = new RegExp(`^${sysctlName}$`);
 
-/**
- * For each Linux namespace, the pod field that shares it with the host. A pod may not set sysctls in a shared
- * namespace.
- */
+/** The pod fields that select the host's network and IPC namespaces. A pod may not set sysctls in a host namespace. */
 const hostNamespaceFields = { network: "hostNetwork", ipc: "hostIPC" } as const;
 
 export function validatePodSecurity(spec: DeepReadonly<PodSpec>, path: string): Errors {

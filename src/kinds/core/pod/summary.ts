@@ -20,7 +20,7 @@ export interface PodSummary {
   readonly ready: number;
   readonly total: number;
   readonly restarts: number;
-  /** When the most recently restarted container terminated. */
+  /** The time of the latest container restart, taken from `lastState.terminated.finishedAt`. */
   readonly lastRestart: string | undefined;
 }
 
@@ -88,7 +88,7 @@ export function podSummary(pod: PodView): PodSummary {
         ready++;
       }
     }
-    // The pod has not completed while another container is still running.
+    // Do not show "Completed" if one container has completed but another is still running.
     if (reason === "Completed" && running) reason = hasCondition(status, "Ready") ? "Running" : "NotReady";
   }
 

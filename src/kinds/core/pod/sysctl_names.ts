@@ -1,4 +1,7 @@
-/** Converts a sysctl name with slashes to dots: "net/ipv4/conf/eth0.1/mtu" becomes "net.ipv4.conf.eth0/1.mtu". */
+/**
+ * Converts a slash-separated sysctl name to the dot-separated form. Dots and slashes are swapped, because a segment may
+ * contain a dot: "net/ipv4/conf/eth0.1/mtu" becomes "net.ipv4.conf.eth0/1.mtu".
+ */
 export function dottedSysctl(name: string): string {
   const separator = /[./]/.exec(name)?.[0];
   return separator === "/" ? name.replace(/[./]/g, (character) => (character === "/" ? "." : "/")) : name;

@@ -132,7 +132,7 @@ export function validateResize(spec: Spec, old: Spec): Errors {
   const orderErrors = (["containers", "initContainers"] as const).flatMap((list) =>
     checkContainerOrder(spec, old, list),
   );
-  // The checks below compare containers by index.
+  // Stop if the containers do not line up, because the checks below compare them by index.
   if (orderErrors.length > 0) return [...errors, ...orderErrors];
   for (const list of ["containers", "initContainers"] as const)
     for (const [index, { resources }] of (spec[list] ?? []).entries())
@@ -219,7 +219,7 @@ export function validatePodStatusUpdate(
     if (policy === "Always") continue;
     for (const [index, before] of (old[field] ?? []).entries()) {
       const containerSpec = [...oldSpec.containers, ...initContainers].find(({ name }) => name === before.name);
-      // A container-level restart policy overrides the pod's.
+      // Skip a container that has its own restart policy, because that policy overrides the pod's.
       if (containerSpec?.restartPolicy !== undefined || !hasTerminatedPermanently(before, policy)) continue;
       const after = status[field]?.find(({ name }) => name === before.name);
       if (after !== undefined && after.state?.terminated === undefined)

@@ -78,6 +78,7 @@ test("a valid pod that uses many fields is accepted", () => {
 });
 
 describe("a container is rejected for", () => {
+  // Each case is [title, container fields, start of the first error, number of errors (default: 1)].
   const cases: [string, Fields, string, number?][] = [
     ["no name", { name: undefined }, `${containerPath}.name: Required value`],
     [
@@ -191,21 +192,21 @@ describe("a container is rejected for", () => {
       "an unknown resource",
       { resources: { limits: { disk: "1" } } },
       `${containerPath}.resources.limits[disk]: Invalid value: "disk": must be a standard resource for containers`,
-      // Two errors, because the request defaults to the limit.
+      // Two errors, because defaulting copies the invalid limit to the request.
       2,
     ],
     [
       "a negative quantity",
       { resources: { limits: { memory: "-1Gi" } } },
       `${containerPath}.resources.limits[memory]: Invalid value: "-1Gi": must be greater than or equal to 0`,
-      // Two errors, because the request defaults to the limit.
+      // Two errors, because defaulting copies the invalid limit to the request.
       2,
     ],
     [
       "a fractional extended resource",
       { resources: { limits: { "example.com/gpu": "500m" } } },
       `${containerPath}.resources.limits[example.com/gpu]: Invalid value: "500m": must be an integer`,
-      // Two errors, because the request defaults to the limit.
+      // Two errors, because defaulting copies the invalid limit to the request.
       2,
     ],
     [
@@ -285,6 +286,7 @@ describe("a container is rejected for", () => {
 
 describe("a pod is rejected for", () => {
   const volumes = (...list: Fields[]) => ({ volumes: list });
+  // Each case is [title, pod spec fields, start of the first error, number of errors (default: 1)].
   const cases: [string, Fields, string, number?][] = [
     ["no containers", { containers: [] }, "spec.containers: Required value"],
     [

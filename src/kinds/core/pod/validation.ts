@@ -175,7 +175,8 @@ function validateDns({ dnsPolicy, dnsConfig }: DeepReadonly<PodSpec>, podPath: s
         "must not have more than 2048 characters (including spaces) in the search list",
       ),
     );
-  // "." (the root) is allowed, and so are underscores, which SRV names use.
+  // A search domain may be "." (the root), and may contain underscores, as SRV names do. Underscores are replaced with
+  // a letter so that they pass the subdomain check.
   for (const [index, search] of searches.entries())
     if (search !== ".")
       errors.push(...checkDnsSubdomain(search.replace(/\.$/, "").replace(/_/g, "a"), `${path}.searches[${index}]`));

@@ -12,6 +12,7 @@ import {
 import { validateFieldRef, validateResourceFieldRef } from "./env_validation.ts";
 import type { DownwardAPIVolumeFile, KeyToPath, ProjectedVolumeSource, Volume, VolumeProjection } from "./volume.ts";
 
+/** `isPod` is true for a Pod, and false for a pod template. */
 export function validateVolumes(volumes: readonly DeepReadonly<Volume>[], path: string, isPod: boolean): Errors {
   const errors: Errors = [];
   const names = new Set<string>();
@@ -64,7 +65,7 @@ function validateSource(volume: DeepReadonly<Volume>, path: string, isPod: boole
   }
   if (volume.image !== undefined) {
     if (isPod) requireField(volume.image.reference, "image.reference");
-    // A "ratcheted" error does not block an update if the stored object already had the same error.
+    // In a template, this error is ratcheted: it does not block an update if the stored object has the same error.
     else if (!volume.image.reference) errors.push(...ratcheted([requiredValue(`${path}.image.reference`)]));
     const policies = ["Always", "IfNotPresent", "Never"];
     errors.push(...checkOneOf(volume.image.pullPolicy, policies, `${path}.image.pullPolicy`, "required"));
@@ -183,6 +184,7 @@ function validateCertificateSources(
     const at = `${path}.clusterTrustBundle`;
     errors.push(
       ...ratcheted(validateBundleProjection(clusterTrustBundle, at)),
+      // Path errors always reject a new object, even one that is restored from a backup.
       ...ratchetedOnUpdate(checkFilePath(clusterTrustBundle.path, `${at}.path`)),
     );
   }

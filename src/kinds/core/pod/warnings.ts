@@ -89,8 +89,8 @@ export function podTemplateWarnings({ metadata, spec }: PodOrTemplate, path: str
       const { name, securityContext } = container;
       if (securityContext?.seccompProfile === undefined)
         warnings.push(...annotationWarnings(`${containerSeccompPrefix}${name}`, seccompText));
-      // Warn unless the container has an appArmorProfile field that differs from the annotation. A matching field may
-      // just have been copied from the annotation.
+      // Warn about the deprecated AppArmor annotation if the appArmorProfile field is missing. Also warn if the field
+      // matches the annotation, because the field may have been filled in from the annotation automatically.
       const annotatedProfile = profileOfAnnotation(annotations[appArmorAnnotationPrefix + name] ?? "");
       if (
         securityContext?.appArmorProfile === undefined ||
@@ -203,7 +203,7 @@ function containerWarnings({ env = [], ports = [], resources }: Container, path:
   const names = new Set<string>();
   for (const [index, { name, value = "", valueFrom }] of env.entries()) {
     const reference = `$(${name})`;
-    // A value may refer to the previous definition in order to extend it, as is common for PATH.
+    // Do not warn if a variable extends its previous definition, as in PATH=$(PATH):/opt/bin.
     const isExtension = valueFrom === undefined && value !== reference && value.includes(reference);
     if (names.has(name) && !isExtension)
       warnings.push(

@@ -3,8 +3,8 @@ import type { DeepReadonly } from "../../schema.ts";
 import type { PodSpec } from "./spec.ts";
 
 /**
- * Returns the pod's writable storage locations as paths such as "claim/NAME/" and "host/srv/db/". Pass the results for
- * two pods in the same namespace to `sharesData` to check for overlap.
+ * Returns the pod's writable storage locations as paths such as "claim/NAME/" and "host/srv/db/". To check whether two
+ * pods in one namespace write to the same storage, compare their paths with `storagePathsOverlap`.
  */
 export function writableData({ containers, initContainers, volumes }: DeepReadonly<PodSpec>): string[] {
   const mounts = [...containers, ...(initContainers ?? [])].flatMap(({ volumeMounts }) => volumeMounts ?? []);

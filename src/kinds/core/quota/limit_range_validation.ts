@@ -49,8 +49,8 @@ function validateItem(item: Item, path: string): Errors {
 }
 
 /**
- * Ordering rules between fields. Each entry lists the lower field, the upper field, the field to report the error on,
- * the field whose value is reported, and the error message.
+ * Each rule requires `lowerField` <= `upperField`. A violation is reported at `errorField`, with the value of
+ * `valueField`. The two % signs in `message` are replaced with the lower and upper values.
  */
 const orderingRules: readonly (readonly [
   lowerField: Field,

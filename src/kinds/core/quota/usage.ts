@@ -22,7 +22,7 @@ import type {
  * must agree exactly.
  */
 
-/** An API object that has been checked against its schema. */
+/** An API object whose quota usage is counted. It must already have been checked against its schema. */
 export type CountedObject = { readonly [field: string]: unknown };
 
 const oneUnit = quantityOf(1);
@@ -110,7 +110,7 @@ function claimUsage({ metadata, spec, status }: Claim): Quantities {
   return usage;
 }
 
-/** Returns, for each device class, the maximum number of devices that could be allocated to the claim. */
+/** Returns, for each device class, the maximum number of devices that could be allocated to a ResourceClaim. */
 function deviceUsage({ devices }: DeepReadonly<ResourceClaimSpec>): Quantities {
   let usage: Quantities = new Map();
   for (const { exactly, firstAvailable = [] } of devices?.requests ?? []) {
@@ -223,8 +223,8 @@ function hasCrossNamespaceAffinity({ affinity }: DeepReadonly<PodSpec>): boolean
 const computeResources = ["cpu", "limits.cpu", "limits.memory", "memory", "requests.cpu", "requests.memory"];
 
 /**
- * Checks that every container specifies the CPU and memory values that the quota limits. Returns the error message, if
- * any.
+ * If a quota restricts CPU or memory, every container must specify the corresponding request or limit. Returns an error
+ * message if any is missing. `names` lists the quota's resources.
  */
 export function missingQuotaResources(names: readonly string[], spec: DeepReadonly<PodSpec>): string | undefined {
   const missing = computeResources.flatMap((name) => {

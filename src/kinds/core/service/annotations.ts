@@ -1,4 +1,4 @@
-/** Annotations that let a Service emulate how containers reach each other by name in a Docker network. */
+/** Service annotations that emulate Docker networking, where containers reach each other by name. */
 
 type Annotated = { readonly metadata?: { readonly annotations?: Readonly<Record<string, string>> | null | undefined } };
 
@@ -12,13 +12,13 @@ export const serveUnreadyAnnotation = "wherry.io/serve-unready";
 /** Additional DNS names in the Service's namespace, separated by commas. They may contain underscores and dots. */
 export const dnsAliasesAnnotation = "wherry.io/dns-aliases";
 /**
- * If "true", a LoadBalancer Service that uses a node's IP is also exposed on that node's other addresses, such as
- * localhost.
+ * If "true", a LoadBalancer Service is exposed on all of a node's addresses, including localhost. Applies only if the
+ * Service uses the node's IP.
  */
 export const allAddressesAnnotation = "wherry.io/all-addresses";
 /**
- * The Compose networks of the Service's pods, separated by commas. "shared:NAME" refers to the same network in every
- * namespace.
+ * The Docker Compose networks that the Service's pods belong to, separated by commas. A network written as
+ * "shared:NAME" spans all namespaces.
  */
 export const networksAnnotation = "compose.wherry.io/networks";
 

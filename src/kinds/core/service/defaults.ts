@@ -70,8 +70,8 @@ export function prepareServiceForUpdate(service: ServiceLike, old: DeepReadonly<
   if (!isLoadBalancer(spec) && service.status !== undefined) service.status.loadBalancer = {};
   if (spec.type === "ExternalName") return;
   if (before.type !== "ExternalName") {
-    // An older client may change only clusterIP. Copy the change to clusterIPs, so that validation rejects it as a
-    // change to an immutable field.
+    // An older client may change clusterIP without changing clusterIPs. Copy the new value to clusterIPs, because
+    // validation checks that field to reject a changed IP.
     if (spec.clusterIP && spec.clusterIP !== before.clusterIP && String(spec.clusterIPs) === String(before.clusterIPs))
       spec.clusterIPs = [spec.clusterIP];
     if (!spec.clusterIP && before.clusterIP !== undefined) spec.clusterIP = before.clusterIP;
@@ -102,7 +102,10 @@ const conditionalFields: readonly (readonly [(spec: Spec) => boolean, readonly (
   [hasHealthCheck, ["healthCheckNodePort"]],
 ];
 
-/** Drops the fields that no longer apply after a type change, unless the update also changes them. */
+/**
+ * Drops the fields that the new Service type does not use. A field that the update itself changed is kept, so that
+ * validation can reject it.
+ */
 function dropUnusedFields(spec: ServiceSpec, before: Spec): void {
   if (!spec.clusterIP) {
     // If an older client clears only clusterIP, clear clusterIPs too.

@@ -42,7 +42,7 @@ describe("a service is rejected for", () => {
   const range = "must be between 1 and 65535, inclusive";
   const cases: [string, Fields, string, number?][] = [
     ["no ports", {}, "spec.ports: Required value"],
-    // The targetPort defaults to the port, so it is invalid too.
+    // Two errors are expected, because targetPort defaults to the same invalid port.
     ["a port beyond 65535", { ports: [{ port: 65536 }] }, `spec.ports[0].port: Invalid value: 65536: ${range}`, 2],
     ["ports without names", { ports: [{ name: "a", port: 80 }, { port: 81 }] }, "spec.ports[1].name: Required value"],
     [

@@ -28,8 +28,8 @@ type Spec = DeepReadonly<ServiceSpec>;
 const serviceTypes = ["ClusterIP", "ExternalName", "LoadBalancer", "NodePort"];
 
 /**
- * `hasAllPorts` is true if the Service has the wherry.io/all-ports annotation. A ClusterIP Service with that annotation
- * does not need to list any ports.
+ * Validates a Service's spec. `forwardsAllPorts` is true if the Service has the wherry.io/all-ports annotation, which
+ * forwards every port to its pods. Such a ClusterIP Service does not need to list any ports.
  */
 export function validateServiceSpec(spec: Spec, hasAllPorts = false): Errors {
   const { type = "", ports = [] } = spec;

@@ -7,7 +7,9 @@ import { PatchError } from "./patch_error.ts";
 /** Kubernetes' limits on the number of operations, and on the bytes that copy operations may add. */
 const operationLimit = 10_000;
 const copiedBytesLimit = 3 << 20;
-/** The maximum total number of list items that one patch's insertions and removals may shift. */
+/**
+ * Inserting or removing a list item shifts all items after it. This limits the total number of shifted items per patch.
+ */
 const shiftedItemsLimit = 500_000_000;
 
 interface Operation {
@@ -108,7 +110,7 @@ function isInside(path: readonly string[], outer: readonly string[]): boolean {
 }
 
 /**
- * Returns the value at `path`. If `lenient` is true and only the final object member is missing, returns undefined
+ * Returns the value at `path`. If `allowMissing` is true and only the final object member is missing, returns undefined
  * instead of throwing.
  */
 function read(root: unknown, path: readonly string[], lenient = false): unknown {
@@ -129,6 +131,7 @@ function parseIndex(step: string, last: number, path: readonly string[]): number
   return at;
 }
 
+/** Returns the object or list that contains the target of `path`, and the last segment of `path`. */
 function parentOf(root: unknown, path: readonly string[]): { readonly parent: unknown; readonly last: string } {
   return { parent: read(root, path.slice(0, -1)), last: path[path.length - 1] ?? "" };
 }

@@ -138,7 +138,7 @@ function mergeList(strategy: Strategy, original: readonly unknown[], patch: read
   return reorder(merged.items(), remainingItems, original, keyOf);
 }
 
-/** A list with an index by merge key, because both patches and lists can be long. */
+/** A list that is indexed by merge key. The index avoids quadratic time when a long patch is applied to a long list. */
 class KeyedItems {
   readonly #keyOf: KeyOf;
   /** Each item is wrapped in a tuple, so that undefined can mark a deleted item. */
@@ -216,7 +216,8 @@ function keyedBy(key: string): KeyOf {
 }
 
 /**
- * Returns a function that finds the index of the first item in `list` with the same merge key as its argument, or -1.
+ * Returns a lookup function. Given an item, the function returns the first index in `list` that has the same merge key,
+ * or -1.
  */
 function indexesIn(list: readonly unknown[], keyOf: KeyOf): (item: unknown) => number {
   const positions = new Map<string, number>();
@@ -228,8 +229,8 @@ function indexesIn(list: readonly unknown[], keyOf: KeyOf): (item: unknown) => n
 }
 
 /**
- * Sorts the items listed in `order` into that order. Unlisted items keep their relative order, and each is placed ahead
- * of the first listed item that followed it in the original list.
+ * Sorts `items` to match `order`. Items that `order` does not list keep their relative order. They also stay ahead of
+ * the listed items that originally followed them. For example, [x, a, b] with the order [b, a] becomes [x, b, a].
  */
 function reorder(
   items: readonly unknown[],
@@ -262,7 +263,8 @@ function reorder(
 }
 
 /**
- * Removes directives, deleted items and null fields from a patch value that is stored as is instead of being merged.
+ * Removes directives, deleted items and null fields from a patch value. Used if the value replaces the original instead
+ * of being merged.
  */
 function withoutDirectives<T>(value: T): T;
 function withoutDirectives(value: unknown): unknown {

@@ -9,14 +9,16 @@ import { Version } from "../responses.ts";
  * The minor number of the newest Docker API version that this code was checked against. With an older Docker, the
  * daemon's own API version is used.
  *
- * Version 1.53 or later is preferred, because its image inspection reports whether an image was pulled or built. A
- * digest does not prove a pull: the containerd image store (the default in Docker 29) gives every image a digest.
+ * Version 1.53 or later is preferred, because its image inspection reports whether an image was pulled or built. The
+ * presence of a digest does not show that, because the containerd image store (the default in Docker 29) gives every
+ * image a digest.
  */
 const newestApiMinor = 54;
 /** The minor number of the oldest supported API version, which is that of Docker 20.10. */
 const oldestApiMinor = 41;
 const defaultTimeoutMs = 30_000;
 
+/** dockerode's low-level HTTP client. */
 type Modem = Docker["modem"];
 
 interface RequestOptions {
@@ -59,14 +61,14 @@ export class DockerConnection {
     return this.#architecture;
   }
 
-  /** True if image inspections report where an image came from. */
+  /** True if inspecting an image reports its sources: the repositories that it was pulled from. */
   get reportsImageSources(): boolean {
     return this.#apiMinor >= 53;
   }
 
   /**
-   * True for Docker 26 or later, whose containerd image store records an image's source repositories in `docker save`
-   * archives.
+   * True for Docker 26 or later. With the containerd image store, these versions list an image's sources in `docker
+   * save` archives.
    */
   get exportsImageSources(): boolean {
     return this.#apiMinor >= 45;
@@ -86,7 +88,10 @@ export class DockerConnection {
     return new Docker(version === undefined ? endpoint : { ...endpoint, version });
   }
 
-  /** Negotiates the API version once, and again after a connection failure, because Docker may have been upgraded. */
+  /**
+   * Returns the client, and negotiates the API version on first use. The version is negotiated again after a connection
+   * failure, because Docker may have been upgraded.
+   */
   #connect(): Promise<Modem> {
     const connecting = this.#modem ?? this.#negotiate();
     this.#modem = connecting;
@@ -159,7 +164,8 @@ export class DockerConnection {
     try {
       return await this.#dial(modem, method, path, { timeoutMs: defaultTimeoutMs, ...options });
     } catch (error) {
-      // Do not renegotiate after a timeout: the daemon is the same, and the extra request would slow it down further.
+      // After a connection failure, drop the client so that the API version is negotiated again. Keep the client after
+      // a timeout: Docker is only slow, and an extra request would add to its load.
       if (statusOf(error) === undefined && !(error instanceof TimeoutError)) this.#modem = undefined;
       throw error;
     }
@@ -173,7 +179,8 @@ export class DockerConnection {
     if (signal?.aborted) stop();
     signal?.addEventListener("abort", stop, { once: true });
     response.on("close", () => signal?.removeEventListener("abort", stop));
-    // An unhandled error event would crash the process if the stream has no reader. A reader still gets the error.
+    // Register a no-op listener, because an unhandled error event would crash the process. Code that reads the stream
+    // still gets the error.
     response.on("error", () => undefined);
     return response;
   }

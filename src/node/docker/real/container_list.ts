@@ -25,21 +25,21 @@ export interface ContainerListOptions {
   readonly clock: Clock;
   /** Tracks containers that still run although Docker no longer lists them. */
   readonly hiddenContainers: HiddenContainers | undefined;
-  /** Filters out the temporary "reader" containers that read an image's user accounts. */
+  /** Filters out "reader" containers, which Wherry creates temporarily to read files from an image. */
   readonly imageFiles: Pick<DockerImageFiles, "withoutReaders">;
 }
 
-/** How long a list waits for the inspection of a container that may be starting. */
+/** How long `list` waits to inspect a container that may be starting. */
 const inspectTimeoutMs = 2000;
 
 export class ContainerList {
   readonly #options: ContainerListOptions;
   /**
-   * Cached inspection results, keyed by container ID and state. A container enters each state only once, so an entry
-   * never becomes stale.
+   * Cached inspection results, keyed by container ID and state. A container enters each state only once, so an entry is
+   * valid for as long as the container is in that state.
    */
   readonly #inspectionCache = new Map<string, InspectedContainer>();
-  /** Containers whose inspection has timed out and is still in flight. */
+  /** Containers whose inspect request has been pending for longer than `inspectTimeoutMs`. */
   readonly #timedOutIds = new Set<string>();
   /** Containers that this process created and has not started. They need no inspection. */
   readonly #unstartedIds = new Set<string>();
@@ -67,7 +67,7 @@ export class ContainerList {
     this.#startingIds.delete(id);
   }
 
-  /** Caches the inspection result of a running container that the caller has already inspected. */
+  /** Caches the caller's inspection result for a running container. */
   recordRunning(id: string, inspected: InspectedContainer): void {
     this.#inspectionCache.set(`${id} running`, inspected);
   }
@@ -117,8 +117,8 @@ export class ContainerList {
   }
 
   /**
-   * Returns the IDs of the containers that Docker is expected to list. Call it before listing, so that a container
-   * created during the list request is not mistaken for a container that Docker has lost.
+   * Returns the IDs of the containers that Docker is expected to list. Call this before listing. Otherwise, a container
+   * created during the request would be expected but not listed, and would be treated as hidden.
    */
   #expectedIds(podUids: readonly string[] | undefined): string[] {
     if (podUids === undefined) return this.#options.hiddenContainers?.trackedIds() ?? [];
@@ -153,8 +153,8 @@ export class ContainerList {
   }
 
   /**
-   * Evicts cache entries for states that a container is no longer in. If the list is partial, unlisted containers are
-   * left alone.
+   * Evicts the cache entries for the containers' previous states. A container that is missing from `summaries` is
+   * evicted only if `coversAllPods` is true.
    */
   #forgetOtherStates(summaries: readonly ContainerSummary[], isComplete: boolean): void {
     const states = new Map(summaries.map(({ Id: id, State: state }) => [id, state]));

@@ -13,7 +13,7 @@ export interface EventOptions {
   readonly clusterUid: string;
   readonly clock: Clock;
   readonly log: Log;
-  /** Called for each new stream. Docker may have restarted since the last one. */
+  /** Called each time the event stream connects. Docker may have restarted since the previous connection. */
   onConnected(): void;
 }
 
@@ -26,7 +26,8 @@ export async function* watchDockerEvents(options: EventOptions, signal: AbortSig
       const filters = { type: ["container"], label: [`${labels.cluster}=${clusterUid}`] };
       const stream = await connection.stream("GET", "/events", { query: { filters }, signal });
       onConnected();
-      // Events may have been missed, so make the consumer list again.
+      // Events may have been missed while disconnected. An "other" event without a pod UID makes the consumer list all
+      // containers again.
       yield { type: "other", podUid: "" };
       delayMs = 100;
       for await (const value of jsonLines(stream)) {

@@ -11,6 +11,7 @@ const silentLog: Log = { debug() {}, info() {}, warn() {}, error() {}, with: () 
 
 /** A fake Docker daemon whose responses the tests control. */
 let daemon: Server;
+/** Returns the response body for a request, or undefined to make the request hang. */
 let respond: (request: IncomingMessage) => unknown;
 let apiVersion: string;
 let directory: string;
@@ -117,8 +118,8 @@ test("a container whose start hangs delays only the first list, and is listed as
 
 test("an image's origin is read with the newest API version that Docker supports", async () => {
   const image = { RepoTags: ["app:latest"], RepoDigests: ["app@sha256:2"], Id: "sha256:2", Size: 1 };
-  // Like Docker, omit the fields that an older API version does not have. Since API 1.52, Docker also omits unset
-  // fields.
+  // Like Docker, return the origin fields only for API 1.53 or later. `Config` is empty, because Docker omits unset
+  // fields since API 1.52.
   const imageResponder = (origin: object) => (request: IncomingMessage) =>
     Number(/^\/v1\.(\d+)\//.exec(request.url ?? "")?.[1]) >= 53 ? { ...image, Config: {}, ...origin } : image;
   apiVersion = "1.55";

@@ -3,9 +3,9 @@
  * live-restore if Docker is restarted with a different image store or data root. If the kubelet started a replacement,
  * both containers would write to the pod's volumes.
  *
- * To detect them, an empty marker file is created before each container starts, and is deleted when Docker confirms the
- * container's removal. The markers are in /run, because they are valid only for this boot, must be writable on a full
- * disk, and must not be copied with the data directory.
+ * To detect hidden containers, an empty marker file is created before each container starts, and is deleted when Docker
+ * confirms the container's removal. The markers are in /run, because they are valid only for this boot, must be
+ * writable on a full disk, and must not be copied with the data directory.
  */
 import { createHash } from "node:crypto";
 import { mkdirSync, readdirSync, rmSync, writeFileSync } from "node:fs";
@@ -52,7 +52,7 @@ function signalAll(processes: readonly ContainerProcess[], signal: NodeJS.Signal
     try {
       process.kill(pid, signal);
     } catch {
-      // Either the process has already exited, or the next scan will find it again.
+      // Ignore the error. If the process is still running, the next scan finds it again.
     }
   }
 }
@@ -78,7 +78,7 @@ export class HiddenContainers {
     }
   }
 
-  /** The containers that may have processes. */
+  /** The IDs of the containers that have a marker, and may therefore still be running. */
   trackedIds(): string[] {
     return [...this.#ids];
   }
@@ -109,7 +109,7 @@ export class HiddenContainers {
     for (const { Id, State } of listed) if (State === "running" || State === "paused") this.track(Id);
   }
 
-  /** Terminates containers that Docker no longer tracks. Resolves when none of them has a process left. */
+  /** Terminates containers that Docker no longer lists. Resolves when none of them has a process left. */
   async terminate(unlistedIds: readonly string[]): Promise<void> {
     const ids = unlistedIds.filter((id) => this.#ids.has(id));
     if (ids.length === 0) return;

@@ -1,4 +1,4 @@
-/** Lists the host's devices that a privileged container gets. */
+/** Lists the host devices to pass to a privileged container. */
 import { readdir } from "node:fs/promises";
 import { join } from "node:path";
 

@@ -47,7 +47,7 @@ export class DockerImageFiles {
   /** The `imageReader` label values of the reader containers that are in use. */
   readonly #activeReaders = new Set<string>();
   #nextReaderId = 0;
-  /** Serialises copies into the same directory, because two services may share a volume. */
+  /** Serialises copies into the same directory, because two Compose services may share a volume. */
   readonly #copyLocks = new KeyedMutex();
 
   constructor(options: DockerImageFilesOptions) {
@@ -67,7 +67,9 @@ export class DockerImageFiles {
     return accounts;
   }
 
-  /** Filters reader containers out of a list, and removes any that a crash left behind. */
+  /**
+   * Returns `summaries` without the reader containers. Also deletes from Docker any readers that a crash left behind.
+   */
   async withoutReaders(summaries: readonly ContainerSummary[]): Promise<ContainerSummary[]> {
     for (const { Id: id, Labels: containerLabels } of summaries) {
       const readerLabel = containerLabels[labels.imageReader];
@@ -78,8 +80,9 @@ export class DockerImageFiles {
   }
 
   /**
-   * Copies the image's files at `containerPath` into `hostPath`, if that directory is empty. To trigger Docker's own
-   * copy, this creates a container with a volume backed by the directory.
+   * Copies the image's files at `containerPath` into `hostPath`, if that directory is empty. Docker fills an empty
+   * volume from the image when it creates a container. So this method creates a container with a volume that is backed
+   * by `hostPath`.
    */
   copyIntoVolume(image: string, { hostPath, containerPath }: Mount): Promise<void> {
     const { connection, clock, clusterUid, removeContainer } = this.#options;

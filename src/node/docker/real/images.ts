@@ -40,8 +40,8 @@ export class DockerImages {
   }
 
   /**
-   * Returns the repositories that an image was pulled from, by scanning its `docker save` archive. Before API 1.53,
-   * that archive is the only place where the containerd image store exposes them.
+   * Returns the repositories that an image was pulled from, by scanning its `docker save` archive. With the containerd
+   * image store, Docker reports the repositories nowhere else before API 1.53.
    */
   async sources(imageId: string): Promise<readonly string[] | undefined> {
     if (!this.#connection.exportsImageSources) return undefined;
@@ -154,7 +154,7 @@ export class DockerImages {
     }
   }
 
-  /** Resolves to false if Docker refuses because of a conflict, for example if a container uses the image. */
+  /** Removes an image. Returns false if Docker reports a conflict, for example because a container uses the image. */
   async remove(reference: string): Promise<boolean> {
     try {
       await this.#connection.request("DELETE", `/images/${reference}`);

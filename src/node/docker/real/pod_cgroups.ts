@@ -1,7 +1,9 @@
 /**
- * Manages pod-level cgroups. A pod gets its own cgroup if it has pod-level limits, if it must be frozen when the node
- * loses its lease on a volume (fencing), or if the node reserves resources for the system. Docker creates the pod's
- * cgroup as the parent of the containers' cgroups, but does not set limits on it.
+ * Manages pod-level cgroups. Docker creates a pod's cgroup as the parent of its containers, but sets no limits on it. A
+ * pod gets its own cgroup in three cases:
+ * - The pod has pod-level limits.
+ * - The pod may have to be frozen, which happens if the node loses its lease on a volume (fencing).
+ * - The node reserves resources for the system.
  */
 import { execFile } from "node:child_process";
 import { existsSync } from "node:fs";
@@ -13,7 +15,10 @@ import type { PodLimits, RuntimeVersion } from "../../container/runtime.ts";
 const cgroupRoot = "/sys/fs/cgroup";
 const periodMicros = 100_000;
 
-/** The `CgroupParent` of a pod's containers. In a systemd slice name, a hyphen starts a new level of the hierarchy. */
+/**
+ * The `CgroupParent` of a pod's containers. For systemd, the UID's hyphens are replaced, because a hyphen in a slice
+ * name starts a new level of the hierarchy.
+ */
 export function podCgroup(driver: RuntimeVersion["cgroupDriver"], podUid: string): string {
   return driver === "systemd" ? `wherry-pod${podUid.replaceAll("-", "_")}.slice` : `/wherry/pod${podUid}`;
 }
@@ -72,7 +77,7 @@ export async function limitPod(pid: number, cgroupParent: string, limits: PodLim
 
 /**
  * Sets the pod's hugetlb limits. As with the Kubernetes kubelet, nothing is enforced if the kernel has no hugetlb
- * controller. `v1` is the cgroups v1 directory, if any, and `path` is the cgroups v2 path.
+ * controller.
  */
 async function limitHugePages(v1: string | undefined, path: string, pools: NonNullable<PodLimits["hugePages"]>) {
   let directory = v1 ?? (existsSync(`${cgroupRoot}/cgroup.controllers`) ? cgroupRoot : `${cgroupRoot}/unified`);

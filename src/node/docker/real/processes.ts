@@ -104,6 +104,7 @@ export class DockerProcesses {
     const timeoutMs = options.timeoutMs;
     const timeoutPromises =
       timeoutMs === undefined ? [] : [sleep(clock, timeoutMs, stopTimer.signal).then((): "late" => "late")];
+    // "ended" means that the stream closed, and "late" that the command timed out first.
     const outcome = await Promise.race([closed, ...timeoutPromises]);
     stopTimer.abort();
     if (outcome === "late") {
@@ -132,11 +133,11 @@ export class DockerProcesses {
     options: { readonly stdin: boolean; readonly tty: boolean },
   ): Promise<RuntimeStream> {
     try {
-      // Forward EOF only if StdinOnce is set. If it is unset, Docker reacts to EOF by closing the client's output along
-      // with its input.
+      // Forward the client's EOF only if the container has StdinOnce set. Without StdinOnce, Docker would react to EOF
+      // by closing the output stream too.
       const keepsStdinOpen = options.stdin && (await this.#options.inspect(containerId))?.Config.StdinOnce === false;
       const query = { stream: true, stdin: options.stdin, stdout: true, stderr: true };
-      // Docker ignores the body, but one is needed: without it, the request headers would not be sent until the first
+      // Send a dummy body, which Docker ignores. Without a body, the request headers would not be sent until the first
       // byte of input.
       const socket = await this.#connection.hijack(`/containers/${containerId}/attach`, { stream: true }, query);
       // Check the state, because Docker would accept an attach to an exited container and wait for its next start.

@@ -72,7 +72,7 @@ async function runContainer(
   return { id, output };
 }
 
-/** Starts a registry that requires basic authentication and serves one empty image with the tag 1. */
+/** Starts a registry that requires basic authentication and serves one empty image, `<name>:1`. */
 function startRegistry(name: string, login: string) {
   const sha256 = (bytes: Uint8Array | string) => `sha256:${createHash("sha256").update(bytes).digest("hex")}`;
   const layer = tar([{ path: "empty", type: "directory", mode: 0o755 }]);
@@ -318,7 +318,7 @@ describe.skipIf(!isDockerAvailable)("a real runtime (needs Docker)", () => {
           .flatMap((directory) => names.map((name) => `${directory}/${name}`))
           .filter((file) => existsSync(file))
           .map((file) => readFileSync(file, "utf8").trim());
-      // With the systemd cgroup driver, the directories have different names.
+      // Skip this check with the systemd cgroup driver, which names the directories differently.
       if (existingCgroups().length > 0) {
         expect(read("memory.max", "memory.limit_in_bytes")).toEqual([String(limits.memoryBytes)]);
         expect(read("cpu.max", "cpu.cfs_quota_us")[0]).toMatch(/^20000/);

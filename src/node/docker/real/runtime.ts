@@ -50,8 +50,8 @@ export interface DockerOptions {
   readonly dockerHost: string;
   readonly clusterUid: string;
   /**
-   * The node's data directory. It is needed to detect a switch of Docker's image store, and containers that are still
-   * running although Docker no longer lists them.
+   * The node's data directory. Two checks need it: whether Docker's image store was switched, and whether any "hidden"
+   * containers are still running although Docker no longer lists them.
    */
   readonly dataDir?: string;
   /**
@@ -76,7 +76,10 @@ class DockerRuntime implements ContainerRuntime {
   #imageStoreSwitchMessage: string | undefined;
   #cachedHostRestrictions: HostRestrictions | undefined;
   #cachedCgroupDriver: RuntimeVersion["cgroupDriver"] | undefined;
-  /** The Git commit that containerd was built from, as Docker last reported it. Shim group names depend on it. */
+  /**
+   * The Git commit that containerd was built from, as Docker last reported it. A shim group is a set of containers that
+   * share one containerd shim, and its name is derived from this commit.
+   */
   #containerdCommit: string | undefined;
   #reservationsApplied: Promise<boolean> | undefined;
   readonly #namespacesBySandboxId = new Map<string, SandboxNamespaces>();
@@ -115,8 +118,8 @@ class DockerRuntime implements ContainerRuntime {
   async version(signal?: AbortSignal): Promise<RuntimeVersion> {
     const info = await this.#info(signal);
     this.#cachedCgroupDriver = info.CgroupDriver === "systemd" ? "systemd" : "cgroupfs";
-    // Apply the node's reservations now, so that they cover pods that are already running. On failure only warn,
-    // because each pod that cannot start reports the error again.
+    // Apply --system-reserved and --kube-reserved now, so that they also limit pods that are already running. A failure
+    // is only logged here, because `createPodSandbox` tries again and reports the error for each new pod.
     await this.#applyReservations().catch((error: unknown) => this.#options.log.warn(describeError(error)));
     return {
       name: "docker",
@@ -218,6 +221,8 @@ class DockerRuntime implements ContainerRuntime {
 
   async #hostRestrictionsFor({ security }: ContainerConfig): Promise<HostRestrictions> {
     const limits = await this.#hostRestrictions();
+    // Docker's privileged mode fails if the host lacks a capability. A privileged container must then be given the
+    // host's devices explicitly.
     const needsNoWorkaround = !security.privileged || limits.missingCapabilities.length === 0;
     const { detectsMissingCapabilities } = this.#connection;
     return needsNoWorkaround ? limits : { ...limits, detectsMissingCapabilities, devices: await hostDevices() };
@@ -244,8 +249,8 @@ class DockerRuntime implements ContainerRuntime {
   }
 
   /**
-   * Creates a container. If this cluster already has a container with that name and `expectedLabels`, that container is
-   * reused. If its labels differ, it is left over from a failed attempt, and is replaced.
+   * Creates a container. If the name is already in use in this cluster, the existing container is reused if it has
+   * `expectedLabels`. Otherwise it is a leftover from a failed attempt, and is replaced.
    */
   async #create(
     name: string,
@@ -289,8 +294,8 @@ class DockerRuntime implements ContainerRuntime {
     if (inspected?.State.Status === "running") this.#containerList.recordRunning(sandboxId, inspected);
     const limits = inspected?.Config.Labels[labels.podLimits];
     const cgroupParent = inspected?.HostConfig.CgroupParent ?? "";
-    // Call limitPod even if the pod has no limits. It then only checks that the host's cgroups are visible, which the
-    // node's resource reservations also require.
+    // Call `setPodLimits` even if the pod has no limits, because it also checks that the host's cgroups are visible.
+    // The node's resource reservations need that check too.
     if (cgroupParent !== "") await limitPod(pid, cgroupParent, JSON.parse(limits ?? "{}"));
     return { pid };
   }
@@ -408,7 +413,7 @@ class DockerRuntime implements ContainerRuntime {
       await this.#connection.request("POST", `/containers/${containerId}/start`, { timeoutMs: slowRequestMs });
     } catch (error) {
       // The start may have failed because containerd was upgraded and cannot use the old shims. Clear the cached
-      // containerd version, so that the next container gets a new shim group.
+      // containerd commit, so that the next container gets a new shim group.
       if (statusOf(error) !== undefined) this.#containerdCommit = undefined;
       if (statusOf(error) === 404 && /no such container/i.test(describeError(error)))
         throw dockerError(`start the container ${containerId}`, error);
@@ -451,8 +456,8 @@ class DockerRuntime implements ContainerRuntime {
     const action = `update the resources of the container ${containerId}`;
     const limit = resources.memoryLimitBytes;
     try {
-      // Check the usage first, because with cgroups v2 the kernel would accept a lower limit and OOM-kill the
-      // container.
+      // Reject a limit that is below the current usage. With cgroups v2, the kernel would accept that limit and
+      // OOM-kill the container.
       const usedBytes = limit === undefined ? 0 : await this.#memoryInUse(containerId);
       if (limit !== undefined && usedBytes > limit)
         throw new RuntimeError(
@@ -468,7 +473,7 @@ class DockerRuntime implements ContainerRuntime {
 
   /**
    * Returns the container's working set from its cgroup, or 0 if it cannot be read. `docker stats` cannot be used,
-   * because it is empty for a container whose network Wherry set up.
+   * because it reports nothing if Wherry, rather than Docker, set up the container's network.
    */
   async #memoryInUse(containerId: string): Promise<number> {
     const pid = (await this.#containerList.inspect(containerId))?.State.Pid ?? 0;

@@ -1,4 +1,7 @@
-/** Finds the file system of Docker's images and the containers' writable layers, with either image store. */
+/**
+ * Finds where Docker stores images and the containers' writable layers. Supports both the classic and the containerd
+ * image store.
+ */
 import { access, readFile } from "node:fs/promises";
 import { z } from "zod";
 import type { Clock } from "../../../env/clock.ts";
@@ -70,8 +73,8 @@ export class DockerStorage {
     const images = this.#imageDirectoryCache ?? { path: await this.#findImageDirectory() };
     this.#imageDirectoryCache = images;
     if (images.path !== undefined) return images.path;
-    // Fall back to a sandbox's root directory: statfs on an overlay reports the file system that holds its upper
-    // directory.
+    // Fall back to a sandbox's root directory, which is an overlay mount. That is enough to measure disk space, because
+    // statfs on an overlay reports the file system that holds the writable layer.
     const pid = this.#options.sandboxPid();
     return pid === undefined ? undefined : ifVisible(`/proc/${pid}/root/`);
   }
@@ -125,7 +128,7 @@ export class DockerStorage {
   async #upperDirectory(containerId: string, pid: number): Promise<string | undefined> {
     const read = (file: string) => readFile(`/proc/${pid}/${file}`, "utf8").catch(() => "");
     const [mountinfo, cgroups] = await Promise.all([read("mountinfo"), read("cgroup")]);
-    // The PID may have been reused.
+    // Check that the process still belongs to the container, because the PID may have been reused.
     return cgroups.includes(containerId) ? upperDirectoryOf(mountinfo) : undefined;
   }
 }

@@ -29,7 +29,8 @@ export class ImageStoreRecord {
   }
 
   /**
-   * Records the current image store. Returns a message for the administrator if it was switched recently. Never throws.
+   * Records the current image store. If the store was switched recently, returns a message for the administrator. Never
+   * throws.
    */
   async observe(store: ImageStore): Promise<string | undefined> {
     const updated = (this.#lastRecord ?? this.#read()).then((before) => this.#update(before, store));

@@ -29,7 +29,8 @@ export async function unpackExport(archive: Readable, directory: string, signal:
     throw error;
   });
   for (const result of await Promise.allSettled([exited, sent])) if (result.status === "rejected") throw result.reason;
-  // Remove the /etc directory that Docker added. This fails harmlessly if the image has files in it.
+  // Remove /etc if it is empty, because Docker adds that directory to every container. If the image has files in /etc,
+  // `rmdir` fails and the error is ignored.
   await rmdir(`${directory}/etc`).catch(() => undefined);
   await promisify(execFile)("sync", ["-f", directory], { signal });
 }

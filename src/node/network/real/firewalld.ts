@@ -1,7 +1,7 @@
 /**
- * Configures firewalld through firewall-cmd, as Docker also does. Since firewalld 2.2, no other process may change its
- * nftables table directly. Only the runtime configuration is changed, so a reload drops the changes and
- * network_repair.ts applies them again.
+ * Configures firewalld through firewall-cmd, as Docker also does. Since firewalld 2.2, only firewalld itself may change
+ * its nftables table. Only the runtime configuration is changed, so a reload drops the changes and network_repair.ts
+ * applies them again.
  */
 import { run } from "../../../env/real/host/run_tool.ts";
 
@@ -71,8 +71,8 @@ export async function setOpenIpv6Ports(ports: readonly number[]): Promise<boolea
 }
 
 /**
- * Reads the ports that `setOpenIpv6Ports` has opened from the output of `nft list table inet firewalld`, which is
- * cheaper than running firewall-cmd.
+ * Parses the output of `nft list table inet firewalld`, and returns the ports that `setOpenIpv6Ports` has opened.
+ * Running nft is cheaper than running firewall-cmd.
  */
 export function parseOpenIpv6Ports(listing: string): number[] {
   // Rich rules with a negative priority are in these chains.

@@ -1,6 +1,6 @@
 /**
  * Allows the cluster's traffic through the host's firewalls (both iptables back ends, nftables and firewalld). Also
- * loads the nftables table that marks external connections (see source_rules.ts).
+ * loads the source filter, an nftables table that marks external connections (see source_rules.ts).
  */
 
 import { readFileSync } from "node:fs";
@@ -70,6 +70,7 @@ export async function openForPods(network: Omit<FirewallConfig, "ipv6Ports">): P
       opened.push(`accept rules in the firewall chain ${family} ${table} ${name}`);
       continue;
     }
+    // nft rejected the change, usually because another process owns the table.
     isFirewalldLocked ||= table === firewalldTable;
     if (mentionsPods((await run("nft", ["list", "table", family, table])).stdout, config)) continue;
     if (table === firewalldTable && (await addToTrustedZone(config.clusterCidr)))
@@ -89,6 +90,7 @@ async function ipv6Ports(): Promise<number[]> {
   return ports;
 }
 
+/** Opens exactly these IPv6 ports in firewalld. Returns true if any port had to be added. */
 async function openFirewalldIpv6(ports: readonly number[]): Promise<boolean> {
   const openPorts = parseOpenIpv6Ports((await run("nft", ["list", "table", "inet", firewalldTable])).stdout);
   const isCurrent = openPorts.length === ports.length && ports.every((port) => openPorts.includes(port));
@@ -110,6 +112,7 @@ export async function openForwardChain(): Promise<FirewallOpenResult> {
   return { opened, problems: [], acceptsAllDnat: result.acceptsAllDnat };
 }
 
+/** Returns true if any rule had to be added. */
 async function addForwardRules(tool: IptablesTool, ruleDump: string): Promise<boolean> {
   const ruleSuffix = `-m comment --comment "${firewallComment}" -j ACCEPT`;
   const chain = blockingForwardChain(ruleDump);
@@ -124,11 +127,12 @@ async function addForwardRules(tool: IptablesTool, ruleDump: string): Promise<bo
 }
 
 /**
- * Returns true if legacy iptables tables exist but no tool can read them, for example because a container created them
- * with its own iptables binary. Before iptables 1.8, `iptables` itself was the legacy tool.
+ * Returns true if legacy iptables tables exist but no installed tool can read them. This can happen if a container
+ * created the tables with its own iptables binary.
  */
 async function areLegacyTablesUnreadable(): Promise<boolean> {
   if (!(await hasLegacyTables()) || (await savedRules("iptables-legacy")) !== undefined) return false;
+  // Before version 1.8, plain `iptables` was the legacy tool. It can read the tables unless it reports nf_tables.
   const version = await run("iptables", ["--version"]).catch(() => undefined);
   return version === undefined || version.stdout.includes("nf_tables");
 }
@@ -141,8 +145,8 @@ function rulesFor(sources: Omit<Sources, "dockerBridges">) {
 }
 
 /**
- * Creates the source filter table if it is missing. An existing table is left alone, because after a restart the table
- * lists nodes that this process has not seen yet.
+ * Creates the source filter table if it is missing. An existing table is left unchanged: just after a restart, this
+ * process does not know the other nodes yet, so rewriting the table would drop their addresses.
  */
 export async function ensureSourceFilter(
   sources: Pick<Sources, "clusterCidr" | "serviceCidr" | "nodes">,

@@ -1,7 +1,7 @@
 /**
  * The pod network on Linux: one bridge, a veth pair for each pod, one nftables table, two rules in the DOCKER-USER
- * chain, and unreachable routes. Everything is identified by name or comment, and every call is idempotent. Commands
- * run in batches, so attaching a pod spawns only two processes.
+ * chain, and `unreachable` routes for the cluster and Service CIDRs. Everything is identified by name or comment, and
+ * every call is idempotent. Commands run in batches, so attaching a pod spawns only two processes.
  */
 
 import { readFileSync } from "node:fs";
@@ -30,8 +30,8 @@ import { PodRoutes } from "./pod_routes.ts";
 import { loadOrCreatePrivateKey, publicKeyOf } from "./wireguard_key.ts";
 
 /**
- * The metric of the unreachable routes, which gives them the lowest priority. They stop cluster traffic from leaving
- * the host if no other route matches.
+ * The metric of the `unreachable` routes. It is high, so these routes apply only if no other route matches. They stop
+ * packets for unassigned cluster addresses from leaving the host.
  */
 const lastResortMetric = 4_000_000_000;
 
@@ -149,8 +149,8 @@ class LinuxPodNetwork implements PodNetwork {
     const config = this.#nodeConfig;
     if (config === undefined) return { restored: [], problems: [] };
     const round = this.#restoreCount++;
-    // Detect rule changes through netlink if possible. The fallback, RulesMonitor, runs a separate process that uses 7
-    // MB.
+    // Detect rule changes through netlink if possible, because the fallback (RulesMonitor) costs an extra process and 7
+    // MB of memory.
     this.#rulesWatcher ??= openNetlink().then((netlink) =>
       netlink ? new RulesGeneration(netlink) : new RulesMonitor(),
     );
@@ -307,8 +307,8 @@ class LinuxPodNetwork implements PodNetwork {
       run("nsenter", ["-t", String(pid), "-n", "ip", "-4", "-o", "addr", "show", "dev", "eth0", "up"]),
     ]);
     if (host.code !== 0 || !host.stdout.includes(`master ${bridgeName}`) || pod.code !== 0) return false;
-    // Routes are not checked, because a pod may have changed them (for example for a VPN), and must keep them after a
-    // kubelet restart.
+    // Do not check the routes. A pod may have changed its own routes, for example for a VPN, and a kubelet restart must
+    // not reset them.
     return pod.stdout.includes(`inet ${address} `);
   }
 
@@ -341,8 +341,8 @@ class LinuxPodNetwork implements PodNetwork {
 }
 
 /**
- * Creates the Linux pod network. `proxyAddress` is the Service proxy's IP, which firewalls must let pods reach.
- * `keyFile` stores the WireGuard private key.
+ * Creates the Linux pod network. `proxyAddress` is the Service proxy's IP. The host's firewalls are opened so that pods
+ * can reach that IP. `keyFile` stores the WireGuard private key.
  */
 export function createPodNetwork(log: Log, proxyAddress: string, keyFile: string): PodNetwork {
   return new LinuxPodNetwork(log, proxyAddress, keyFile);

@@ -43,7 +43,7 @@ export class PodRoutes {
     this.#keyFile = keyFile;
   }
 
-  /** Sets exactly these routes. If a route cannot be set, sets the remaining routes and then throws. */
+  /** Replaces all routes. A route that cannot be set does not block the others: the error is thrown at the end. */
   async set(routes: readonly NodeRoute[], localEndpoint: LocalEndpoint): Promise<void> {
     const failures: string[] = [];
     const attempt = async <T>(name: string, work: () => T | Promise<T>): Promise<T | undefined> => {

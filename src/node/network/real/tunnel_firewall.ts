@@ -112,7 +112,7 @@ export async function openForTunnels(
   return { opened, problems };
 }
 
-/** Whether the firewall that owns the table already has a rule for each source, in any of the table's chains. */
+/** Whether the chain's table already has a rule for each source. The rules may be in any chain of that table. */
 async function allowsAllSources({ family, table }: FirewallChain, sources: readonly TunnelSource[]): Promise<boolean> {
   const { stdout: listing } = await run("nft", ["list", "table", family, table]);
   return sources.every(({ address, port }) => listing.includes(`ip saddr ${address} udp dport ${port} `));

@@ -98,7 +98,7 @@ try {
   assert.ok(reaches(till, "10.42.0.2"));
   assert.equal(forwardChainHandle(), originalHandle, "the table was changed, not replaced");
 
-  // A real node does NAT, so conntrack already tracks connections before any policy exists.
+  // Add a NAT rule, as on a real node, so that conntrack tracks connections even while no policy exists.
   run("nft", "add table ip node");
   run("nft", "add chain ip node postrouting { type nat hook postrouting priority srcnat; }");
   run("nft", "add rule ip node postrouting ip daddr 198.51.100.1 masquerade");

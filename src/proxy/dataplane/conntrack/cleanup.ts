@@ -27,8 +27,8 @@ export async function deleteFlows(staleEntries: readonly StaleEntry[], netlink: 
 }
 
 /**
- * At startup, deletes the UDP flows whose destination no longer matches the nftables table. This happens if their
- * endpoint was removed, or if they pointed to a socket of the previous proxy process.
+ * At startup, deletes the UDP flows whose destination no longer matches the nftables table. A flow stops matching if
+ * its endpoint was removed, or if it pointed to a socket of the previous proxy process.
  */
 export async function deleteStaleFlowsAtStartup(view: KernelView, netlink: Netlink | undefined): Promise<void> {
   if (netlink === undefined) {
@@ -58,15 +58,16 @@ async function deleteWithTool(filterArgs: readonly string[]): Promise<void> {
 }
 
 /**
- * How long to wait before deleting an entry. A live endpoint replies within this time to any SYN that was in flight
- * when the endpoint was removed.
+ * How long to wait before deleting a conntrack entry. A SYN may be in flight when an endpoint is removed, and the delay
+ * gives a live endpoint time to reply.
  */
 const replyGraceMs = 200;
 
 /**
- * Deletes the conntrack entries of TCP connections to a removed endpoint that never replied, usually because its node
- * is down. Otherwise the kernel would keep sending retransmitted SYNs to that endpoint. For two minutes, new
- * connections with the same source port would also go to that endpoint. The deletion runs in the background.
+ * Deletes the conntrack entries of unanswered TCP connection attempts to removed endpoints. Usually the endpoint did
+ * not answer because its node is down. Without the deletion, the kernel would keep sending retransmitted SYNs to that
+ * endpoint. For two minutes, new connections with the same source port would also go there. The deletion runs in the
+ * background.
  */
 export class UnrepliedConnections {
   readonly #netlink: Netlink;

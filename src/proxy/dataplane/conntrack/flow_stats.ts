@@ -1,6 +1,6 @@
 /**
- * Connection statistics from conntrack. The conntrack table is read only on request. At other times, the only cost is
- * two counter updates per packet.
+ * Reads connection statistics from conntrack, on request only. Between requests, the only cost is that the kernel
+ * updates two counters per packet.
  */
 import { readFile, writeFile } from "node:fs/promises";
 import { type Netlink, openNetlink } from "../../../env/real/net/netlink.ts";

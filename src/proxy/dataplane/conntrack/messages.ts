@@ -10,7 +10,7 @@ export interface Flow {
   /** The original destination. */
   readonly address: string;
   readonly port: number;
-  /** The source of replies, such as "10.42.0.5 . 8080". */
+  /** The address and port from which replies come, in nft syntax: "10.42.0.5 . 8080". */
   readonly endpoint: string;
   readonly hasReply: boolean;
   /** The raw original tuple, which identifies the entry in a delete request. */
@@ -42,6 +42,7 @@ export function deleteRequest({ tuple }: Flow): Uint8Array {
 /** Parses a conntrack entry. Returns undefined if it is not an IPv4 flow of the given protocol. */
 export function parseFlow({ payload }: NetlinkMessage, protocol: keyof typeof protocols): Flow | undefined {
   const attributes = attributesIn(payload, 4);
+  // Attribute 1 is CTA_TUPLE_ORIG, and attribute 2 is CTA_TUPLE_REPLY.
   const tuple = attributes.get(1);
   const original = tuple && parseTuple(tuple, protocols[protocol]);
   const reply = parseTuple(attributes.get(2) ?? new Uint8Array(), protocols[protocol]);

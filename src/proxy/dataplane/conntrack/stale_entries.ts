@@ -1,6 +1,6 @@
 /**
- * Finds the kernel state that a rule change makes stale: the conntrack entries of active UDP flows, and session
- * affinity entries. TCP connections are left to drain, unless they never received a reply. Does no I/O.
+ * Finds the kernel state that is stale after a rule change: conntrack entries of UDP flows, and session affinity
+ * entries. TCP connections are left to drain, unless they never received a reply. Does no I/O.
  */
 import { parseCidr } from "../../../lib/ip.ts";
 import type { Element } from "../nftables/forwarding.ts";
@@ -18,7 +18,10 @@ export interface StaleEntry extends TrackedFrontend {
   readonly endpoint?: string;
 }
 
-/** Whether the nftables map element sends a UDP frontend to an endpoint, or to a socket of the userspace proxy. */
+/**
+ * Whether the nftables map element gives a destination for UDP traffic. The destination is an endpoint, or a socket of
+ * the userspace proxy (a "relay").
+ */
 const isUdpDestination = ({ setName, key }: Element) => /(endpoints|relays)$/.test(setName) && key.includes("udp . ");
 
 /** Returns the UDP flows whose destination is no longer valid after the change. */
@@ -29,7 +32,10 @@ export function staleFlows(change: ElementChange, privateAddress: string): Stale
 /** The wildcard port of a StaleEntry. With this port, the entry's `endpoint` is an address without a port. */
 export const anyPort = 0;
 
-/** Returns the stale UDP flows of Services that forward all ports, including those that the Service does not list. */
+/**
+ * Some Services also forward the ports that they do not list ("other ports"). Returns the stale UDP flows to those
+ * ports.
+ */
 function staleOtherPorts({ removed, parts }: ElementChange): StaleEntry[] {
   const pairsOf = (elements: readonly Element[]) =>
     elements.flatMap(({ setName, key, value }) =>

@@ -4,7 +4,7 @@ import type { Clock } from "../../../env/clock.ts";
 import { LineReader } from "./line_reader.ts";
 import { type Hello, maxLineBytes, parseHello, parseReply, type Reply, type Request } from "./protocol.ts";
 
-/** Any request, before its id is assigned. */
+/** A request of any type, without its `id`. */
 type RequestBody = Request extends infer R ? (R extends Request ? Omit<R, "id"> : never) : never;
 export type ControlResponse = Extract<Reply, { ok: true }>;
 
@@ -20,7 +20,8 @@ export interface ControlConnection {
 }
 
 /**
- * How long to wait for the proxy's greeting. A peer that stays silent for longer is either suspended or not a proxy.
+ * How long to wait for the proxy's greeting (the `Hello` message). A peer that stays silent for longer is either
+ * suspended or not a proxy.
  */
 const helloTimeoutMs = 3000;
 const tooLargeMessage =

@@ -9,7 +9,10 @@ import type { Directive } from "../../../dns/directives.ts";
 import { ipFamily } from "../../../lib/ip.ts";
 import { integer, ipv4, listOf, object, ProtocolError, text } from "./validation.ts";
 
-/** Validates the DNS part of a state from the state file or the control socket. */
+/**
+ * Validates the DNS part of the proxy's state, as read from the state file or the control socket. `at` is the field
+ * path for error messages.
+ */
 export function checkDnsState(value: unknown, at: string): ClusterRecords {
   const dnsState = object(value, at);
   return {
@@ -44,12 +47,15 @@ function checkRuleBlock(value: unknown, at: string): RuleBlock {
   };
 }
 
+/** Validates a Corefile directive. `words` holds its name and arguments, and `block` holds its nested directives. */
 function checkDirective(value: unknown, at: string): Directive {
   const { words, block } = object(value, at);
   return { words: listOf(words, `${at}.words`, text), block: listOf(block, `${at}.block`, checkDirective) };
 }
 
 export function checkNamedService(value: unknown, at: string): NamedService {
+  // `alias` is the target of an ExternalName Service, and `otherNames` are extra DNS names for the Service itself.
+  // `networks` and `pods` are set only for Docker Compose services.
   const { namespace, name, alias, otherNames, networks, pods, addresses, ports, endpoints } = object(value, at);
   return {
     namespace: text(namespace, `${at}.namespace`),

@@ -76,6 +76,7 @@ const filterTypes = [
   "mirror",
   ...accessFilterTypes,
   "cors",
+  // Sends a fixed response.
   "answer",
   "nginxRewrite",
   "nginxRedirect",

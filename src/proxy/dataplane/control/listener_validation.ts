@@ -1,9 +1,18 @@
 import type { EndpointAddress, Exposure, Listener, RelayOptions } from "../../state.ts";
 import { cidr, integer, ipv4, listOf, object, ProtocolError, port, text } from "./validation.ts";
 
+/** The exposure determines which clients keep their source IP and which are masqueraded (see `Exposure`). */
 const exposures: readonly Exposure[] = ["cluster", "outside", "local", "host"];
 
-/** Validates a listener from the state file or the control socket. */
+/**
+ * Validates a listener from the state file or the control socket. `at` is the field path for error messages. The
+ * optional fields include:
+ * - `inside`: the endpoints for clients inside the cluster.
+ * - `isSilent`: drop packets instead of rejecting them if there are no endpoints.
+ * - `otherPorts`: forward all ports that no other listener matches.
+ * - `sources`: the allowed client CIDRs.
+ * - `relay`: options for the userspace proxy.
+ */
 export function checkListener(value: unknown, at: string): Listener {
   const listener = object(value, at);
   const frontend = object(listener.frontend, `${at}.frontend`);

@@ -14,9 +14,12 @@ import { array, cidr, integer, ipv4, listOf, object, ProtocolError, port, text }
 
 /**
  * The version of the control protocol. A running proxy with a different version is replaced.
- *
- * History: 2 added DNS, 3 added HTTP, 4 added `exposure` and incremental changes, 5 added the ingress-nginx filters, 6
- * added `otherPorts`, and 7 added TLSRoutes and `sharedPems`.
+ * - Version 2 added DNS.
+ * - Version 3 added HTTP.
+ * - Version 4 added source IP handling (`exposure`) and incremental changes.
+ * - Version 5 added the ingress-nginx filters.
+ * - Version 6 added forwarding of unlisted ports (`otherPorts`).
+ * - Version 7 added TLSRoutes and deduplicated CA bundles (`sharedPems`).
  */
 export const protocolVersion = 7;
 export const maxLineBytes = 32 * 1024 * 1024;
@@ -108,6 +111,7 @@ export function checkState(value: unknown): ProxyState {
   const state = object(value, "state");
   if (state.version !== 1) throw new ProtocolError(`state.version is ${JSON.stringify(state.version)}, expected 1`);
   const range = object(state.nodePortRange, "state.nodePortRange");
+  // `names` holds the DNS records, and `otherClusterIps` are the ClusterIPs outside `serviceCidr`.
   const { keptPorts, names, http, ownEndpoints, healthChecks, otherClusterIps } = state;
   return {
     version: 1,
@@ -123,7 +127,10 @@ export function checkState(value: unknown): ProxyState {
   };
 }
 
-/** Validates the lists that states and changes have in common. */
+/**
+ * Validates the lists that appear in both full states and incremental changes. `ownEndpoints` are the endpoint IPs on
+ * this node. `keptPorts` belong to host processes and are not forwarded.
+ */
 function checkLists(lists: Readonly<Record<"ownEndpoints" | "keptPorts" | "healthChecks", unknown>>) {
   const { ownEndpoints, keptPorts, healthChecks } = lists;
   return {
@@ -133,7 +140,10 @@ function checkLists(lists: Readonly<Record<"ownEndpoints" | "keptPorts" | "healt
   };
 }
 
-/** Validates a change from the change log or the control socket. */
+/**
+ * Validates an incremental change from the change log or the control socket. `from` and `to` are state generations, and
+ * `named` holds the changes to the Services' DNS records.
+ */
 export function checkChange(value: unknown): StateChange {
   const { from, to, listeners, named, ownEndpoints, keptPorts, healthChecks } = object(value, "change");
   return {
@@ -160,7 +170,6 @@ function checkHealthCheck(value: unknown, at: string): HealthCheck {
   };
 }
 
-/** Validates a port that a host process listens on, and that the proxy therefore leaves to the host. */
 function checkKeptPort(value: unknown, at: string): HostListeningPort {
   const { protocol, address, port: portValue } = object(value, at);
   return {
@@ -193,6 +202,7 @@ function checkMetrics(value: unknown): Readonly<Record<string, HttpMetrics>> {
       key,
       {
         requests: count("requests"),
+        // Request counts by status class, such as 2xx.
         classes: numbers(route.classes, `${at}.classes`),
         receivedBytes: count("receivedBytes"),
         sentBytes: count("sentBytes"),

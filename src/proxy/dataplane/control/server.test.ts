@@ -54,7 +54,10 @@ describe("the control socket", () => {
     rmSync(directory, { recursive: true, force: true });
   });
 
-  /** Sends raw text. Resolves with the response lines once there are `lines` of them or the connection closes. */
+  /**
+   * Sends raw text, and returns the response lines. Stops reading after `lineCount` lines, or when the connection
+   * closes.
+   */
   function sendRaw(text: string, lines: number): Promise<string[]> {
     const socket = net.connect({ path });
     const reader = new LineReader(1 << 20);

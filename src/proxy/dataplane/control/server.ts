@@ -27,7 +27,7 @@ export async function serveControl(options: ControlServerOptions): Promise<Contr
   return server;
 }
 
-/** The runtime-independent handling of one client connection. */
+/** Handles one client connection. Used under both Bun and Node.js. */
 class ControlClient {
   readonly #options: ControlServerOptions;
   readonly #send: (bytes: Uint8Array) => void;
@@ -70,7 +70,8 @@ class ControlClient {
       const reply = await this.#options.handle(request);
       this.#send(encode({ id, ok: true, ...reply } satisfies Reply));
     } catch (error) {
-      // Return the ID of an invalid request too, if it has one.
+      // If parsing failed, try to extract the request's ID anyway, so that the client can match the error to its
+      // request.
       id = id || idOf(line);
       this.#send(encode({ id, ok: false, error: describeError(error) } satisfies Reply));
     } finally {

@@ -14,8 +14,8 @@ const silentLog: Log = { debug() {}, info() {}, warn() {}, error() {}, with: () 
 const stateOf = (generation: number) => proxyState({ generation });
 
 /**
- * Tests the control plane's connection to the proxy (the "link") against a fake control server. network.test.ts tests
- * it against real proxies.
+ * Tests the control plane's connection to the proxy (the "link") against a fake control server. For tests with real
+ * proxies, see network.test.ts.
  */
 describe("the link to the proxy", () => {
   let directory = "";
@@ -104,6 +104,7 @@ describe("the link to the proxy", () => {
   test("replaces a proxy that runs another version", async () => {
     await serve("0.9.0");
     respond = async (request) => {
+      // A "retire" request tells the old proxy to hand over to a new process.
       if (request.type === "retire")
         realClock.schedule(20, () => {
           server?.close();

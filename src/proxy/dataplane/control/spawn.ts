@@ -203,7 +203,8 @@ class Link implements ProxyConnection {
         return await this.#start((command) => inScope(command, this.#newScopeId(), this.#directory.path));
       } catch (error) {
         if (this.#shutdown.signal.aborted) throw error;
-        // Fall back to starting the proxy inside this systemd unit, even though it will then stop with the unit.
+        // Fall back to starting the proxy inside this process's systemd unit. The drawback is that the proxy stops when
+        // the unit stops.
         log.warn("cannot start the proxy in a systemd scope; it will stop when this unit stops", {
           error: describeError(error),
         });
@@ -236,8 +237,8 @@ class Link implements ProxyConnection {
   }
 
   /**
-   * Tells the running proxy to hand over to a new one, and waits for it. Throws if it does not hand over in time,
-   * because two proxies would overwrite each other's rules.
+   * Asks the old proxy to hand over to a new proxy, and waits until it has closed its control socket. Throws on
+   * timeout, because two active proxies would overwrite each other's rules.
    */
   async #retire(oldProxy: ControlConnection): Promise<void> {
     const { clock } = this.#options;
@@ -269,7 +270,8 @@ class Link implements ProxyConnection {
         detached: true,
         stdio: ["ignore", logFile, logFile],
         cwd: "/",
-        // Do not pass on this process's environment: it may contain the token, which the proxy does not need.
+        // Do not pass on this process's environment: it may contain the cluster's join token, which the proxy does not
+        // need.
         env: { PATH: process.env.PATH ?? "/usr/sbin:/usr/bin:/sbin:/bin", LANG: "C.UTF-8" },
       });
       child.on("error", (cause) => {

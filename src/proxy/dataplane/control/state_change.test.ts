@@ -40,6 +40,7 @@ test("applying the change between two states reproduces the second state", () =>
       if (change === undefined) throw new Error("only lists differ");
       const result = applyStateChange(from, JSON.parse(JSON.stringify(change)));
       expect(result).toEqual(to);
+      // Unchanged listeners keep their object identity.
       for (const item of result.listeners)
         if (from.listeners.includes(cachedListener(item.key, item.frontend.port)))
           expect(from.listeners).toContain(item);

@@ -11,7 +11,9 @@ export interface StateChange {
   readonly from: number;
   readonly to: number;
   readonly listeners: ListChange<Listener>;
-  /** The IPs of the endpoints on this node. Like the fields below, it is absent if it is unchanged. */
+  /**
+   * The IPs of the endpoints on this node. This field and the following fields are present only if they have changed.
+   */
   readonly ownEndpoints?: NonNullable<ProxyState["ownEndpoints"]>;
   /** The ports that host processes listen on, which must not be forwarded. */
   readonly keptPorts?: NonNullable<ProxyState["keptPorts"]>;
@@ -39,6 +41,7 @@ const isSame = (a: unknown, b: unknown) => a === b || JSON.stringify(a) === JSON
  */
 export function changeBetween(from: ProxyState, to: ProxyState): StateChange | undefined {
   const otherFields = (state: ProxyState) => {
+    // `names` holds the DNS records.
     const { serviceCidr, otherClusterIps, clusterCidr, nodePortRange, http, names } = state;
     return [serviceCidr, otherClusterIps, clusterCidr, nodePortRange, http, names && withoutServices(names)];
   };
@@ -56,6 +59,7 @@ export function changeBetween(from: ProxyState, to: ProxyState): StateChange | u
     ...(isSame(from.healthChecks, to.healthChecks) ? {} : { healthChecks: to.healthChecks ?? [] }),
     ...(dnsServiceLists[0] === dnsServiceLists[1] ? {} : { named: listChange(...dnsServiceLists, dnsServiceKey) }),
   };
+  // A change is too large if it replaces more than about half of the listeners.
   return change.listeners.put.length * 2 > to.listeners.length + 100 ? undefined : change;
 }
 

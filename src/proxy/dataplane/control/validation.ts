@@ -1,6 +1,6 @@
 /**
  * Helpers that validate control socket messages and the state file. They are written by hand, because zod would add 8
- * MB to the proxy process.
+ * MB to the proxy's memory use. In each helper, `at` is the value's field path, for error messages.
  */
 
 import { parseIpv4 } from "../../../lib/ipv4.ts";

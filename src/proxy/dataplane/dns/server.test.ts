@@ -32,7 +32,7 @@ async function serve(tcp: TcpSockets, exchange: Exchange) {
   return server;
 }
 
-/** An upstream server with 3000 addresses for every name, which it returns only over TCP. */
+/** A fake upstream server that resolves every name to 3000 addresses. Over UDP, it sends only a truncated response. */
 const largeUpstream: Exchange = async (_, query, transport) => {
   const { id = 0, questions = [] } = decode(Buffer.from(query));
   if (transport === "udp") return encode({ type: "response", id, flags: TRUNCATED_RESPONSE, questions });

@@ -36,7 +36,7 @@ export async function startDnsServer(options: DnsServerOptions): Promise<DnsServ
       if (reply instanceof Promise) reply.then((bytes) => socket.send(bytes, from));
       else if (reply !== undefined) socket.send(reply, from);
     },
-    // An error means that a client closed its socket before the response arrived.
+    // Ignore errors. They only mean that a client closed its socket before the response arrived.
     error: () => {},
   });
   let tcpListener: TcpListener;

@@ -62,7 +62,8 @@ export class AccessLog {
       }
       await appendFile(this.#path, text);
     } catch {
-      // Either the file was removed to disable logging, or the disk is full. Neither must affect requests.
+      // Either the file was removed to disable logging, or the disk is full. Ignore the error, because logging must not
+      // affect requests.
       this.#isEnabled = false;
     }
   }

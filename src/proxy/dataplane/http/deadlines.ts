@@ -3,7 +3,7 @@ import type { Clock, Timer } from "../../../env/clock.ts";
 export interface Expiring {
   /** The deadline, in monotonic time. */
   deadlineMs: number;
-  /** The item's index while it is watched, or else -1. Only Deadlines may change it. */
+  /** The item's index in the `Deadlines` array, or -1 if the item is not watched. Only `Deadlines` may change it. */
   slot: number;
   /** Called once after the deadline. The item is no longer watched by then. */
   expired(): void;
@@ -70,6 +70,7 @@ export class Deadlines {
   };
 }
 
+/** The minimum timer delay. An item may expire this much later than its deadline. */
 const precisionMs = 50;
 /** The maximum timer delay, so that the timer stops soon after the last item is removed. */
 const maxWaitMs = 5000;

@@ -67,6 +67,7 @@ export function decide(
   const backend = chooseBackend(liveRoute, request.headers, dependencies.randomFraction);
   const affinity = backend && affinityOf(backend, { client, request, match }, dependencies.nowMs);
   const headers = () => forwardedHeaders(client, request, dependencies.requestId);
+  // Fast path: no filters apply.
   if (route.filters === undefined && backend?.state.filters === undefined && match.alsoGuardedBy === undefined) {
     if (backend === undefined) return errorDecision(500, match);
     const { method, target, authority, length, upgrade } = request;
@@ -75,7 +76,8 @@ export function decide(
   }
 
   const ownFilters = [...(route.filters ?? emptyList), ...(backend?.state.filters ?? emptyList)];
-  // A backend may interpret an ambiguous path as the path of another route, so apply that route's access filters too.
+  // A backend may interpret an ambiguous path such as "/admin/../x" as belonging to another route. So the request also
+  // inherits that route's access filters (guards).
   const inheritedSteps = inheritedGuards(match);
   const filters = [...ownFilters, ...inheritedSteps.map(({ filter }) => filter)];
   const plan = new Plan(client, request, match, dependencies.randomFraction);
@@ -99,12 +101,14 @@ export function decide(
   const applyFrom = (from: number): Decision | Promise<Decision> => {
     const pendingCheck = plan.applyFilters(filters, from);
     if (pendingCheck === undefined) return buildDecision();
+    // If the pending access filter is inherited, find the route that it came from.
     const inheritedMatch =
       pendingCheck.next > ownFilters.length
         ? inheritedSteps[pendingCheck.next - ownFilters.length - 1]?.match
         : undefined;
     const proceed = ({ denial, requestChange, responseChange, release }: AccessVerdict) => {
-      // The identity headers from the matched route's authentication take precedence over those from another route.
+      // Authentication may set identity headers. Changes from an inherited filter go first, so that the matched route's
+      // own changes override them.
       if (requestChange !== undefined) plan.requestChanges[inheritedMatch ? "unshift" : "push"](requestChange);
       if (responseChange !== undefined) plan.responseChanges.push(responseChange);
       if (release !== undefined) releaseCallbacks.push(release);

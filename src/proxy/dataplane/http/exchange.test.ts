@@ -195,12 +195,14 @@ describe("a streamed body", () => {
         bench.cleanUp(() => session.destroy());
         session.request({ ":authority": "a" }).pause();
       }
+      // Wait until the backend stops sending.
       let previouslySent = -1;
       while (sent === 0 || previouslySent !== sent) {
         previouslySent = sent;
         await Bun.sleep(100);
       }
-      // Most of this is in the kernel's socket buffers of the two connections.
+      // The limit is generous, because the kernel's socket buffers on both sides of the proxy hold most of the sent
+      // bytes.
       expect(sent).toBeLessThan(32 << 20);
     }
   });

@@ -42,8 +42,8 @@ const idempotentMethods: ReadonlySet<string> = new Set(["GET", "HEAD", "PUT", "D
 const maxReplayBytes = 64 << 10;
 const defaultMaxAttempts = 8;
 /**
- * How many endpoints may fail after receiving a request before retries stop. This limits the damage from a request that
- * crashes its backend.
+ * Retries stop once this many endpoints have received the request and then failed. This limits the damage from a
+ * request that crashes its backend.
  */
 const maxFailedSends = 3;
 /** The retry delay doubles with each retry, up to this multiple of the route's configured backoff. */
@@ -54,7 +54,7 @@ const unlimited = Number.POSITIVE_INFINITY;
 /** Proxies one request and its response. Handles endpoint selection, retries, timeouts and back-pressure. */
 export class Exchange implements ClientEvents, UpstreamEvents, EndpointOutcome, Expiring, TunnelOwner {
   deadlineMs = unlimited;
-  /** The position in the list of `Deadlines`, or -1 if the exchange has no timeout running. */
+  /** This exchange's index in the `Deadlines` array, or -1 if no timeout is running. */
   slot = -1;
   isGrpc = false;
   readonly #dependencies: ExchangeDependencies;
@@ -238,6 +238,10 @@ export class Exchange implements ClientEvents, UpstreamEvents, EndpointOutcome, 
     else if (!this.#retryByPolicy()) this.#respondLocally(errorPage(this.#hasConnectTimedOut ? 504 : 502));
   }
 
+  /**
+   * Whether the limits in `route.retries` allow another attempt. A route with a Gateway API `retryPolicy` ignores those
+   * limits, and `#retryByPolicy` limits its attempts instead.
+   */
   #mayRetry(): boolean {
     if (this.#triedEndpoints === undefined || this.#route?.retryPolicy !== undefined) return true;
     const { maxAttempts = defaultMaxAttempts, timeoutMs = unlimited } = this.#route?.retries ?? {};
@@ -365,6 +369,8 @@ export class Exchange implements ClientEvents, UpstreamEvents, EndpointOutcome, 
       this.#isBackendFull = !call.send(bytes, from, to);
       this.#restartTimeout();
     }
+    // Keep reading the body while the backend keeps up. If no backend is connected yet, read until the replay buffer is
+    // full.
     if (call === undefined ? this.#replayBytes <= maxReplayBytes : !this.#isBackendFull) return;
     this.#client.setReadingBody(false);
     this.#client.bufferGrew();

@@ -5,8 +5,8 @@ import type { HttpRoute } from "../../../ingress/http_state.ts";
 /** The event that an exchange is waiting for. */
 export type Wait =
   /**
-   * Waiting for the access filters (such as authentication) to allow or deny the request. They have their own shorter
-   * timeouts.
+   * Waiting for the access filters (such as authentication) to allow or deny the request. These filters have their own,
+   * shorter timeouts.
    */
   | "decision"
   /** Waiting for the retry delay, which has its own timer. */
@@ -19,7 +19,10 @@ export type Wait =
   | "responseHead"
   /** Waiting for traffic in either direction on a started response, a gRPC call or a WebSocket. */
   | "stream"
-  /** Waiting for the client to read the response. The client's connection enforces this timeout. */
+  /**
+   * Waiting for the client to read the response. The client connection's handler enforces this timeout, so the exchange
+   * sets none.
+   */
   | "clientRead";
 
 const podConnectTimeoutMs = 2000;

@@ -159,6 +159,7 @@ describe("input from a backend", () => {
     expect(client.received).not.toContain("secret");
   });
 
+  // Makes an HTTP/2 backend respond with `frames`. Returns the text that the HTTP/1.1 client receives.
   async function respondByHttp2(...frames: Buffer[]): Promise<string> {
     const backend = await rawBackend(bench);
     await bench.apply({ a: [{ to: [backend], protocol: "h2c" }] });
@@ -282,6 +283,8 @@ describe.each([
       const backend: HttpBackend = { key, weight: 1, endpoints, protocol: "h2", tls: { verify } };
       return [{ backends: [backend] }];
     };
+    // Except for "good", each host is named after the reason why verification fails. The host "public" trusts only the
+    // public CAs.
     await tlsBench.apply({
       good: route("good", { name: "db.example", ca: ca.certificatePem }),
       name: route("name", { name: "other.example", ca: ca.certificatePem }),

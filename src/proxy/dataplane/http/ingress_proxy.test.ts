@@ -35,6 +35,7 @@ describe.each([
     const hosts = { "": [{ to: [nodePort] }] };
     await bench.apply(hosts);
     expect(await bench.text("any", "/")).toBe("pod");
+    // Frontends are Service addresses and ports. Restrict only the node port, and no "ADDRESS:PORT" pair (`addressed`).
     const restrictedFrontends = { addressed: [], nodePorts: [nodePort.port], nodeAddresses: [nodePort.address] };
     await bench.apply(hosts, [], { restrictedFrontends });
     expect((await bench.get("any", "/")).status).toBe(502);

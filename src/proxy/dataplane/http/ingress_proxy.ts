@@ -137,7 +137,8 @@ export class IngressProxy implements HttpServer {
 
   /**
    * Applies a state. Routes, certificates and endpoints take effect immediately. `opened` resolves once the proxy has
-   * tried to open every port. `lastPickMs` is the latest time at which a removed endpoint may have been picked.
+   * tried to open every port. `lastPickMs` is the latest time at which a request may have been sent to an endpoint that
+   * is now removed.
    */
   apply(state: HttpState): { readonly lastPickMs: number; readonly opened: Promise<void> } {
     this.#certificates = this.#certificatesOf(state.certificates);
@@ -171,8 +172,8 @@ export class IngressProxy implements HttpServer {
     for (const [key] of obsoleteListeners) this.#listeners.delete(key);
     for (const [key, listener] of desiredListeners) this.#listeners.set(key, listener);
     this.#pruneMetrics(state);
-    // Open new listeners before closing old ones, so that no client is refused while a port's socket is replaced. That
-    // happens, for example, when a port gets its first TLSRoute.
+    // Open new listeners before closing old ones, so that no client is refused while a port's socket is replaced. A
+    // socket is replaced, for example, when its port gets its first TLSRoute.
     const opened = this.#open().finally(() => {
       for (const [, listener] of obsoleteListeners) this.#retire(listener);
     });

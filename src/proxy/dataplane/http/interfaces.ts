@@ -17,22 +17,28 @@ export interface ClientRequest {
   readonly headers: Headers;
   /** The original capitalization of the header names. Absent with HTTP/2. */
   readonly spellings?: Spellings;
-  /** The body length in bytes, or `chunkedBody`. */
+  /** The body length in bytes, or the constant `chunkedBody` if the length is not known in advance. */
   readonly length: number;
   readonly upgrade: string | undefined;
   readonly expectsContinue: boolean;
 }
 
-/** The port and scheme that the client connected to: the listener's, or those that a trusted proxy reports. */
+/**
+ * The port and scheme that the client connected to. Behind a trusted proxy, these are the values that the proxy
+ * reports.
+ */
 export interface PublicListener {
   readonly port: number;
   /** The port as a string, for headers. */
   readonly portText: string;
   readonly isSecure: boolean;
-  /** The X-Forwarded-Host of a trusted proxy. It is passed on, and has no effect on routing. */
+  /**
+   * The X-Forwarded-Host value that a trusted proxy sent. It is passed on to the backend, and has no effect on routing.
+   */
   readonly forwardedHost?: string;
 }
 
+/** The client side of an exchange. The exchange uses it to send the response. */
 export interface Client {
   /** The HTTP version. */
   readonly version: "1.1" | "2";
@@ -43,9 +49,9 @@ export interface Client {
   /** Sends a 1xx response other than 101. */
   sendInformational(status: number, headers: Headers): void;
   /**
-   * Starts the response. `length` is the body length in bytes, `chunkedBody`, `untilClose` or `noBody`. `headers` must
-   * not contain framing headers, except for the Content-Length of a response without a body, such as a response to
-   * HEAD.
+   * Starts the response. `length` is the body length in bytes, or one of the constants `chunkedBody`, `untilClose` and
+   * `noBody`. `headers` must not contain framing headers such as Content-Length. As an exception, a response without a
+   * body (to HEAD, for example) may have Content-Length.
    */
   startResponse(status: number, headers: Headers, length: number, spellings?: Spellings): void;
   /** Sends part of the response body. If it returns false, wait for `clientWritable`. */
@@ -80,7 +86,8 @@ export interface ClientEvents {
   /** Whether this is a gRPC call, whose client may stop reading for a long time. */
   readonly isGrpc: boolean;
   /**
-   * Starts the exchange. This is the first event, except that `requestEnded` comes first if the request has no body.
+   * Starts the exchange. This is normally the first event. If the request has no body, `requestEnded` is called before
+   * it.
    */
   begin(): void;
   requestData(bytes: Uint8Array, from: number, to: number): void;
@@ -132,12 +139,12 @@ export interface UpstreamEvents {
   responseStarted(status: number, headers: Headers, length: number, spellings?: Spellings): void;
   responseData(bytes: Uint8Array, from: number, to: number): void;
   responseEnded(trailers: Headers | undefined): void;
-  /** Called after a 101 response to an upgrade request. `rest` has the bytes that followed the response. */
+  /** Called after a 101 response to an upgrade request. `leftoverBytes` holds the bytes that followed the response. */
   switchedProtocols(headers: Headers, upgrade: string, wire: Wire, rest: Uint8Array, spellings: Spellings): void;
   upstreamWritable(): void;
   /**
-   * Called if the request fails. No further event follows. `mayBeProcessed` is false only if an HTTP/2 backend declared
-   * that it did not process the request.
+   * Called if the request fails. No further event follows. `mayHaveBeenProcessed` is false only if an HTTP/2 backend
+   * declared that it did not process the request.
    */
   upstreamFailed(reason: string, mayBeProcessed: boolean): void;
 }

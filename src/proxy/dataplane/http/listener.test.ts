@@ -109,7 +109,8 @@ describe("listening ports", () => {
     await bench.ingressProxy.apply({ listeners: both, certificates: [] }).opened;
     expect(bench.ingressProxy.status.listeners.map(({ problem }) => problem)).toEqual([undefined, undefined]);
     bench.ingressProxy.handOver();
-    // Longer than the interval at which the proxy polls for a successor.
+    // During a handover, the proxy polls for its successor's socket and then stops listening. Wait longer than the poll
+    // interval, to check that the proxy does not mistake a socket on another address for its successor.
     await Bun.sleep(120);
     for (const host of [address, "127.0.0.3"])
       expect(await (await fetch(`http://${host}:${port}/`)).text()).toBe("served");
@@ -164,7 +165,7 @@ test("no request fails while one proxy takes over from another", async () => {
   const stopClients = new AbortController();
   const failures: unknown[] = [];
   let successes = 0;
-  /** Clients with keep-alive connections and with new connections. Each sends requests without a pause. */
+  /** Two clients use keep-alive, and two open a new connection for each request. All send requests continuously. */
   const clients = [true, true, false, false].map(async (keepalive) => {
     while (!stopClients.signal.aborted) {
       const response = await fetch(`http://${address}:${port}/`, { method: "POST", body: "x", keepalive }).catch(

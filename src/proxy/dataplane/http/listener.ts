@@ -24,10 +24,11 @@ export interface ListenerOptions {
   readonly edge: SharedListenerState;
   readonly dependencies: ExchangeDependencies;
   readonly keyPairFor: (serverName: string) => KeyPair;
-  /** The routes of port 443 or of port 80. */
+  /** Returns the route table of port 443 if `isSecure` is true, and of port 80 otherwise. */
   readonly ingressTable: (isSecure: boolean) => RouteTable<LiveRoute> | undefined;
 }
 
+/** During a handover, how often to check whether the next proxy process is listening on the port. */
 const successorPollMs = 50;
 /** The error codes from listening on IPv6 on a host that has IPv6 disabled. */
 const ipv6DisabledErrors = /EAFNOSUPPORT|EADDRNOTAVAIL|EPROTONOSUPPORT/;
@@ -48,6 +49,7 @@ export class Listener implements ClientOwner, LinkOwner {
   readonly #state: HttpListener;
   /** Whether connections may start with a PROXY protocol header. */
   readonly #hasPreamble: boolean;
+  /** The open TCP connections. Each link's `wire` is its socket. */
   readonly #links = new Set<ClientLink>();
   /** The connections on which `drain` has been called. */
   readonly #drained = new WeakSet<ClientConnection>();
@@ -139,6 +141,7 @@ export class Listener implements ClientOwner, LinkOwner {
     const options = {
       address,
       port,
+      // The preamble is the data to read before TLS starts: a PROXY header or the ClientHello.
       hasPreamble: this.#hasPreamble || this.routesByServerName,
       ...(this.#state.tls ? { tlsHost } : {}),
     };
@@ -198,13 +201,14 @@ export class Listener implements ClientOwner, LinkOwner {
   }
 
   /**
-   * Selects the route table when a trusted proxy reports a scheme that differs from this port's scheme. Ingress
-   * requests use the routes of the reported scheme's port (80 or 443). Gateway routes always stay on their own
-   * listener.
+   * Selects the route table if a trusted proxy reports a different scheme than this port's. For example, a load
+   * balancer may terminate TLS and forward to port 80. A request for an Ingress then uses the routes of port 443. A
+   * request for a Gateway always uses this listener's routes.
    */
   #tableForScheme(isSecure: boolean, request: ClientRequest): RouteTable<LiveRoute> {
     const otherSchemeTable = this.#options.ingressTable(isSecure);
     if (otherSchemeTable === undefined || this.#options.ingressTable(!isSecure) !== this.table) return this.table;
+    // Returns undefined if no route matches.
     const isIngress = (table: RouteTable<LiveRoute>) => {
       const match = table.find(request);
       return typeof match === "string" ? undefined : match.route.key.startsWith("ingress/");

@@ -3,12 +3,18 @@ import { durationBounds, type HttpMetrics } from "../../http_metrics.ts";
 /** Metrics of one route since the process started. */
 export class RouteMetrics implements HttpMetrics {
   requests = 0;
-  /** Request counts by the first digit of the status. Index 0 counts clients that disconnected before the response. */
+  /**
+   * Request counts by status class: index 2 counts 2xx responses, and so on. Index 0 counts clients that disconnected
+   * before the response.
+   */
   readonly classes = [0, 0, 0, 0, 0, 0];
   receivedBytes = 0;
   sentBytes = 0;
   durationMs = 0;
-  /** Non-cumulative counts for each of `durationBounds`, plus one overflow bucket. */
+  /**
+   * A non-cumulative histogram of request durations, with one bucket for each of `durationBounds` plus an overflow
+   * bucket.
+   */
   readonly durations = new Array<number>(durationBounds.length + 1).fill(0);
 
   record(status: number, durationMs: number): void {

@@ -49,7 +49,10 @@ export function countSockets(address: string, port: number): number {
   return listeningSockets(port, ["tcp"]).filter((socket) => socket.address === address).length;
 }
 
-/** The other processes whose sockets conflict with this address and port. Empty if /proc does not reveal them. */
+/**
+ * Returns the other processes whose sockets conflict with this address and port. Omits processes that cannot be
+ * inspected in /proc.
+ */
 export function holdersOf(address: string, port: number): readonly PortHolder[] {
   const conflicts = ({ address: other }: ListeningSocket) =>
     other === address || other === wildcardAddress || (other !== undefined && address === wildcardAddress);
@@ -75,8 +78,9 @@ export function holdersOf(address: string, port: number): readonly PortHolder[] 
 }
 
 /**
- * Makes the kernel move the queued connections of a closed socket to another socket on the same port, instead of
- * resetting them (Linux 5.14). The setting applies to the network namespace, and affects only SO_REUSEPORT sockets.
+ * Enables tcp_migrate_req (Linux 5.14). When a listening socket closes, the kernel then moves its queued connections to
+ * another socket on the same port instead of resetting them. The setting applies to the network namespace, and affects
+ * only SO_REUSEPORT sockets.
  */
 export function enableAcceptQueueMigration(): void {
   try {

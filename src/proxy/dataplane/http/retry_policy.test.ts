@@ -29,6 +29,7 @@ test("resends a request with its body on a listed status, up to the policy's lim
   expect(await sendToFlakyBackend(3, policy(1), post)).toEqual([503, "order", "order"]);
   expect(await sendToFlakyBackend(1, policy(0), post)).toEqual([503, "order"]);
   expect(await sendToFlakyBackend(1, policy(3, [500]), post)).toEqual([503, "order"]);
+  // This body is too large to buffer, so it is sent only once. The result holds the status and one body.
   expect(await sendToFlakyBackend(1, policy(3), { method: "POST", body: "x".repeat(1 << 20) })).toHaveLength(2);
 });
 

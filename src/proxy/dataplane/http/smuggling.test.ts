@@ -19,7 +19,7 @@ beforeAll(async () => {
     { type: "requestHeaders", change: { set: [{ name: "x-checked", value: "yes" }] } },
   ] as const;
   await bench.apply({ a: [{ path: { type: "prefix", value: "/admin" }, to, filters }, { to }] });
-  // Send one request to cache the password, so that later password checks complete without a real delay.
+  // Send one request so that the proxy caches the result of the password check. Later checks then finish immediately.
   const client = wires.dial();
   client.feed(`GET /admin HTTP/1.1\r\nHost: a\r\nAuthorization: ${credentials}\r\n\r\n`);
   while (wires.backends.length === 0 && client.output === "") await Promise.all([wires.settle(), Bun.sleep(1)]);
@@ -117,6 +117,7 @@ function asHttp2(requestList: readonly Request[], change: (text: string) => stri
   return Buffer.concat([http2Start, ...frames]).toString("latin1");
 }
 
+/** Random text edits. Each deletes `cut` characters at a position derived from `at`, and inserts `text` there. */
 const edits = fc.array(
   fc.record({ at: fc.nat(2000), cut: fc.constantFrom(0, 0, 1, 2, 20), text: fc.oneof(hostileText, fc.constant("")) }),
   {
@@ -143,8 +144,8 @@ const expectedSummaries = (requestList: readonly Request[]) =>
   );
 
 /**
- * Asserts that the proxy itself wrote each request's headers, and that each request for /admin passed the password
- * check.
+ * Asserts that no request was smuggled to the backend. Every request must have the proxy's own X-Real-IP header. A
+ * request for /admin must also have X-Checked, which the proxy adds after the password check.
  */
 function expectAuthorised(seen: readonly StrictMessage[]): void {
   for (const request of seen) {
@@ -156,7 +157,7 @@ function expectAuthorised(seen: readonly StrictMessage[]): void {
 
 test("forwards exactly the authorised HTTP/1.1 requests, however the bytes are split", async () => {
   const property = fc.asyncProperty(requests, chunkSizes, async (requestList, chunkSizes) => {
-    // The connection closes after a request with a body is denied.
+    // If the proxy denies a request that has a body, it closes the connection. So send nothing after such a request.
     const closingIndex = requestList.findIndex(
       (request) => !isAuthorised(request) && (request.isChunked || request.chunks.length > 0),
     );
@@ -183,8 +184,8 @@ test("forwards only authorised requests from corrupted HTTP/1.1 input", async ()
     const [whole, split] = [await run(input, []), await run(input, chunkSizes)];
     expectAuthorised([...whole.seen, ...split.seen]);
     const completeRequests = ({ seen }: typeof whole) => seen.filter(({ isComplete }) => isComplete).map(summary);
-    // A response that is sent before the request is complete closes the connection. Whether that happens can depend on
-    // how the bytes are split.
+    // The proxy closes the connection if it responds before the request is complete, which can depend on how the bytes
+    // are split. If either run was closed, require only that one run's requests are a prefix of the other's.
     if (!split.client.isClosed && !whole.client.isClosed)
       expect(completeRequests(split)).toEqual(completeRequests(whole));
     else {
@@ -198,6 +199,8 @@ test("forwards only authorised requests from corrupted HTTP/1.1 input", async ()
 });
 
 test("forwards only authorised requests when HTTP/2 fields are corrupted", async () => {
+  // Each change corrupts the field with index `at`. `where` selects how `text` is used: 0 replaces, 1 appends and 2
+  // prepends.
   const changes = fc.array(fc.record({ at: fc.nat(40), text: hostileText, where: fc.nat(2) }), {
     minLength: 1,
     maxLength: 3,

@@ -47,6 +47,7 @@ export function readStrictly(text: string, kind: "request" | "response"): Strict
   return [{ line, fields, body, isComplete: after !== undefined }, ...readStrictly(after ?? "", kind)];
 }
 
+/** Decodes a chunked body. `after` is the text that follows the body, or undefined if the body is incomplete. */
 function readChunks(text: string): { body: string; after: string | undefined } {
   let [body, rest] = ["", text];
   while (rest !== "") {

@@ -52,7 +52,7 @@ describe.each([
     return clock.monotonicMs() - startMs;
   }
 
-  /** Writes until the proxy has stopped reading. */
+  /** Writes data continuously, as fast as the proxy reads it. */
   function flood({ socket }: Peer): void {
     const block = Buffer.alloc(1 << 20);
     const fill = () => {
@@ -64,6 +64,7 @@ describe.each([
 
   test("closes the connection of a client that sends nothing", async () => {
     await bench.apply({});
+    // Connect without TLS even to the TLS port, so that the client does not send a handshake.
     const client = dial(bench, false, { port: isSecure ? bench.securePort : bench.port });
     await until(() => bench.budget.open === 1, "the connection");
     expect(await timeUntilClosed()).toBeGreaterThanOrEqual(minute);
@@ -224,6 +225,7 @@ describe.each([
       clock.advance(100);
       return metrics()?.requests === 1;
     }, "the timeout");
+    // `classes[5]` counts the 5xx responses.
     expect(metrics()?.classes[5]).toBe(1);
   });
 

@@ -43,7 +43,10 @@ const route = (name: string, mode: TlsRoute["mode"], ...backends: HttpBackend[])
   backends,
 });
 
-/** Returns the server certificate's name, the ALPN protocol and the first `length` bytes of the reply, or "closed". */
+/**
+ * Sends `text` to the proxy over TLS. Returns the server certificate's common name, the ALPN protocol ("-" if none) and
+ * the first `length` bytes of the reply. Returns "closed" if the connection closes first.
+ */
 function roundTrip(servername: string, text: string, length = text.length, overrides: tls.ConnectionOptions = {}) {
   const options = { host: address, port: bench.securePort, servername, rejectUnauthorized: false };
   const socket = tls.connect({ ...options, ALPNProtocols: ["http/1.1"], ...overrides }, () => socket.write(text));
@@ -130,6 +133,8 @@ test("a Gateway disconnects clients without a valid certificate, except in insec
     "strict.example.com": [{ to, filters: [strict] }],
     "lax.example.com": [{ to, filters: [{ ...filter, verify: "any" } as const] }],
   };
+  // Test with and without `tlsRoutes`, because a port with TLSRoutes reads the ClientHello before it starts the
+  // handshake.
   for (const overrides of [{}, { tlsRoutes: [] }]) {
     await bench.apply(hosts, [proxyPair], overrides);
     const statuses = (host: string) =>
@@ -183,7 +188,8 @@ test("a Gateway's client validation does not disconnect the clients of another G
     depth: 8,
     passCertificate: false,
   } as const;
-  // The TLS library cannot load these two CAs together, because they lack a final newline.
+  // This also tests CAs that the TLS library cannot load: the two PEM texts lack a final newline, so their
+  // concatenation is invalid.
   const other = { to, path: { type: "prefix", value: "/other" }, filters: [{ ...strict, ca: podPair.cert }] } as const;
   await bench.apply({ "": [other, { to, filters: [{ ...strict, ca: clientPair.cert }] }] }, [proxyPair]);
   const replies = await Promise.all([clientPair, podPair, {}].map((pair) => get("app.example.com", pair)));

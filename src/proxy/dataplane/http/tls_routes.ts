@@ -10,6 +10,7 @@ import type { Wire } from "./transport/wire.ts";
 import { joinWires, type TunnelOwner } from "./tunnel.ts";
 import type { Endpoint } from "./upstream/endpoints.ts";
 
+/** A TLSRoute at run time, with a load balancer for each backend. */
 export interface LiveTlsRoute {
   readonly mode: TlsRoute["mode"];
   readonly backends: readonly LiveBackend[];
@@ -55,6 +56,7 @@ export class TlsStream implements ClientConnection, StreamEvents, TunnelOwner {
   #earlyData: Uint8Array[];
   #clientHasEnded = false;
   #connecting: { readonly endpoint: Endpoint; cancel(): void } | undefined;
+  /** The socket to the backend. Undefined until it is connected. */
   #upstream: Wire | undefined;
   #lastActivityMs = 0;
 
@@ -117,7 +119,10 @@ export class TlsStream implements ClientConnection, StreamEvents, TunnelOwner {
     }
   }
 
-  /** Does nothing: an opaque stream has no safe point to stop at, so it stays open until one side closes it. */
+  /**
+   * Ignores the request to close gracefully. The proxy does not parse the relayed bytes, so it cannot tell when closing
+   * is safe. The connection stays open until one side closes it.
+   */
   drain(): void {}
 
   tunnelActive(isBuffered: boolean): void {

@@ -27,7 +27,7 @@ interface Tunnel {
   isClosed: boolean;
 }
 
-/** Applies one wire's events to the other wire. */
+/** One direction of a tunnel. Forwards data, FIN and close events from the socket `from` to the socket `to`. */
 class Side implements StreamEvents {
   readonly #from: Wire;
   readonly #to: Wire;
@@ -45,7 +45,7 @@ class Side implements StreamEvents {
     this.#tunnel.owner.tunnelActive(!canWriteMore);
   }
 
-  /** This wire is writable again, so resume reading from the other. */
+  /** `#from` can accept writes again, so resume the opposite direction, which reads from `#to`. */
   drained(): void {
     this.#to.resume();
   }

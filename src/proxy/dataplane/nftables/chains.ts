@@ -1,22 +1,25 @@
 /**
- * Generates the nftables chains that map elements jump to. All Services share a few chains, and a chain's name
- * determines its rules. A packet passes through two chains:
- * 1. The chain for the Service's exposure (which clients can reach it), such as "local".
- * 2. The chain for its number of endpoints, such as "pick_3".
+ * Generates the nftables chains that forward Service traffic. Verdict maps send each packet to these chains, which all
+ * Services share. A packet passes through two chains:
+ * 1. An "exposure" chain, such as "local", which decides whether to masquerade the client.
+ * 2. A "pick" chain, which chooses an endpoint at random. For example, "pick_3" serves every Service with three
+ *    endpoints.
  *
- * Adding or removing an endpoint therefore changes only map elements, never a rule.
+ * Adding or removing an endpoint therefore changes only map elements, never a rule. In nftables names, "outsiders" are
+ * clients outside the cluster.
  */
 import { externalIndexOffset } from "./forwarding.ts";
 
 export interface ChainOptions {
   readonly clusterCidr: string;
+  /** The address that the userspace proxy listens on. */
   readonly privateAddress: string;
 }
 
 /**
  * Bits of the conntrack mark. `forwardedMark` means that the kernel forwarded the connection to an endpoint, so
- * firewalls can accept it. `masqueradeMark` requests SNAT. kube-proxy and the kubelet use the same bits in packet
- * marks, so other software avoids them.
+ * firewalls can accept it. `masqueradeMark` requests SNAT. These bits are unlikely to conflict with other software,
+ * because kube-proxy and the kubelet use the same bits in packet marks.
  */
 export const forwardedMark = "0x8000";
 export const masqueradeMark = "0x4000";
@@ -45,7 +48,14 @@ const masqueradeStatement = `ct mark set ct mark | ${masqueradeMark}`;
 export type ChainPrefix = "" | "node_";
 const frontendOf = (prefix: ChainPrefix) => `${prefix === "" ? "ip daddr . " : ""}meta l4proto . th dport`;
 
-/** Returns the rules of each exposure's chain, by chain name. These chains always exist. */
+/**
+ * Returns the rules of the exposure chains, by chain name. These chains do not depend on which Services exist.
+ * - "host" masquerades no client.
+ * - "cluster" masquerades all clients except pods.
+ * - "outside" masquerades all clients.
+ * - "local" implements externalTrafficPolicy Local.
+ * - "relay" redirects to the userspace proxy.
+ */
 export function exposureChains(
   prefix: ChainPrefix,
   { clusterCidr, privateAddress }: ChainOptions,
@@ -73,7 +83,10 @@ export function exposureChains(
   };
 }
 
-/** The rules of a chain that an element jumps to, such as "node_pick_3", "outsiders_pick_1" or "remember_60". */
+/**
+ * Derives a chain's rules from its name. For example, "node_pick_3" chooses one of a node port's three endpoints, and
+ * "remember_60" records the chosen endpoint for 60 s of session affinity.
+ */
 export function chainRules(name: string): string[] {
   const [, seconds] = /^remember_(\d+)$/.exec(name) ?? [];
   if (seconds !== undefined)
@@ -89,8 +102,8 @@ export function chainRules(name: string): string[] {
 }
 
 /**
- * Whether nft can add the chain to an existing table. This works only for "remember" chains. The "pick" chains refer to
- * the endpoint maps, which some nft versions cannot read back from the kernel.
+ * Whether nft can add the chain to an existing table. A "pick" chain cannot be added later, because nft would have to
+ * read the endpoint map's definition from the kernel, and some versions fail to do so.
  */
 export const canBeAddedLater = (name: string) => name.startsWith("remember_");
 

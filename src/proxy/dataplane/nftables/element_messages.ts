@@ -64,6 +64,8 @@ function listsOf(elements: readonly Element[], type: number, flags: number): Ele
 }
 
 function elementOf({ setName, key, value }: Element, withValue: boolean): Attribute[] {
+  // A key in the "sources" set ends in a CIDR. It is encoded as a range, with one key for the first address and one for
+  // the last.
   const network = setName === "sources" ? key.slice(key.lastIndexOf(" ") + 1) : undefined;
   const attributes: Attribute[] = [[1, [[1, keyBytes(key, network && "first", setName === "other_ports_targets")]]]];
   if (network !== undefined) attributes.push([10, [[1, keyBytes(key, "last")]]]);
@@ -72,8 +74,9 @@ function elementOf({ setName, key, value }: Element, withValue: boolean): Attrib
 }
 
 /**
- * Encodes a concatenated key. Each part takes four bytes. Addresses and ports are in network byte order, and indexes
- * are in host byte order.
+ * Encodes a concatenated key, such as "10.43.0.9 . tcp . 80 . 0". Each part takes four bytes. The first plain number is
+ * a port, unless `isPortless` is set. Any other number is an endpoint index. Addresses and ports are in network byte
+ * order, and indexes are in host byte order. `boundary` selects which address of a CIDR is encoded.
  */
 function keyBytes(key: string, boundary?: "first" | "last" | "", isPortless = false): Uint8Array {
   const parts = key.split(" . ");

@@ -1,12 +1,16 @@
 /**
- * Adds iptables accept rules for connections that the proxy's nftables table has DNATed. Without them, a restrictive
- * INPUT chain (ufw, or a DROP policy) would drop connections to the proxy's private address and to endpoints on the
- * host. A restrictive FORWARD chain (Docker) would drop node port traffic to another node. The rules do not match
- * external connections to Service IPs, which carry `outsiderMark`.
+ * Adds iptables rules that accept the connections that the proxy has DNATed. Without these rules:
+ * - A restrictive INPUT chain (ufw, or a DROP policy) would drop connections to the userspace proxy and to endpoints on
+ *   the host.
+ * - A restrictive FORWARD chain (Docker) would drop node port traffic to another node.
  *
- * Rules are added only to chains that can drop packets. They are added with the iptables tool, because iptables refuses
- * to list a table that contains a rule created by nft. Native nftables firewalls are left to the kubelet, because the
- * kubelet can report a firewall that it cannot change.
+ * Connections from outside the cluster to Service IPs have `externalClientMark`, and the rules do not accept them.
+ *
+ * Rules are added only to chains that can drop packets. The iptables tool is used instead of nft, because iptables
+ * cannot list a table once nft has added a rule to it.
+ *
+ * This file does not handle native nftables firewalls. Wherry's kubelet does, because it can report the problem if a
+ * firewall cannot be changed.
  */
 import {
   blockingForwardChain,
@@ -29,8 +33,8 @@ const relayedRule = (address: string) =>
 const ownRules = (saved: string): string[] => saved.match(/(?<=^-A ).*--comment wherry-proxy .*/gm) ?? [];
 
 /**
- * Returns the accept rules, as "CHAIN rule", that are missing from `saved` (the output of `iptables-save -t filter`).
- * Omit `address` for ip6tables.
+ * Returns the accept rules that are missing from `ruleset`, each as "CHAIN rule". `ruleset` is the output of
+ * `iptables-save -t filter`. `address` is the IPv4 address of the userspace proxy, and is omitted for ip6tables.
  */
 function missingRules(saved: string, address?: string): string[] {
   const lines = saved.split("\n");

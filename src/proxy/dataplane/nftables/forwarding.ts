@@ -1,14 +1,18 @@
 /**
- * Decides whether the kernel, the userspace proxy or both forward a listener's traffic, and computes the listener's
- * elements in the nftables maps. Does no I/O. DESIGN.md explains the table.
+ * Computes the nftables map elements for a listener, which is one Service port or host port with its endpoints. Also
+ * decides whether the kernel or the userspace proxy forwards the listener's traffic. Does no I/O. DESIGN.md explains
+ * the table.
  */
 import type { HttpState } from "../../../ingress/http_state.ts";
 import { formatIpv4, ipv4ToNumber } from "../../../lib/ipv4.ts";
 import type { EndpointAddress, Exposure, Listener } from "../../state.ts";
 
-/** A listening socket of the userspace proxy (a "private socket"), to which nftables redirects traffic. */
+/** A relay is a listening socket of the userspace proxy, to which nftables redirects traffic. */
 export interface Relay {
-  /** The clients that the socket serves. "/outsiders" means clients outside the cluster. "" means all other clients. */
+  /**
+   * The clients that the relay serves: "" for the default relay, or "/outsiders" for a separate relay for clients
+   * outside the cluster.
+   */
   readonly audience: "" | "/outsiders";
   readonly endpoints: readonly EndpointAddress[];
 }
@@ -22,7 +26,7 @@ export interface Element {
   readonly value: string;
 }
 
-/** The maps and sets whose elements are derived from the state. */
+/** The maps and sets that are filled from the proxy's desired state. `setDeclarations` in table.ts describes them. */
 export type SetName =
   | "services"
   | "node_services"
@@ -49,23 +53,26 @@ export type SetName =
   | "other_ports_targets";
 
 /**
- * The number of target slots for each address in the `other_ports` map. With 12 slots, 1, 2, 3, 4, 6 or 12 endpoints
- * get equal shares.
+ * A listener with `otherPorts` is a catch-all: it forwards every port of its address that has no listener of its own.
+ * The kernel picks one of this many slots at random, and each slot holds an endpoint. Twelve slots divide evenly among
+ * up to four endpoints, and also among six or twelve.
  */
 export const otherPortsSlots = 12;
 
-/** The first index of the endpoints for external clients. They share a map with the endpoints for internal clients. */
+/** Endpoints for internal and external clients share one map. The indexes for external clients start at this offset. */
 export const externalIndexOffset = 65_536;
 
 const isLoopback = (address: string) => address.startsWith("127.");
 
+/** Returns the listener's exposure, which determines which clients are masqueraded. */
 function exposureOf({ exposure, frontend }: Listener): Exposure {
   return exposure ?? (frontend.type === "nodePort" ? "outside" : "cluster");
 }
 
 /**
- * Whether the listener needs the userspace proxy, either because its Service requests it or because it involves a
- * loopback address, which the kernel does not forward.
+ * Whether the listener needs the userspace proxy. That is the case if its Service requests the proxy, or if any of its
+ * addresses is a loopback address, which the kernel does not forward. `inside` holds the endpoints for in-cluster
+ * clients if externalTrafficPolicy is Local.
  */
 export function isRelayed({ relay, frontend, endpoints, inside = [] }: Listener): boolean {
   return (
@@ -77,8 +84,8 @@ export function isRelayed({ relay, frontend, endpoints, inside = [] }: Listener)
 }
 
 /**
- * The private sockets that a listener needs. A node port needs a socket even with in-kernel forwarding, for connections
- * from the host to its loopback address.
+ * Returns the relays that a listener needs. Even with in-kernel forwarding, a node port needs a relay to serve
+ * connections to 127.0.0.1.
  */
 export function relaysOf(listener: Listener, kernelForwards: boolean): Relay[] {
   const { endpoints, inside, frontend } = listener;
@@ -92,7 +99,10 @@ export function relaysOf(listener: Listener, kernelForwards: boolean): Relay[] {
   ];
 }
 
-/** The nftables elements of a listener. `portOf` returns the port of one of its private sockets, if that is open. */
+/**
+ * Returns the nftables elements of a listener. `relayPortOf` returns the port of a relay, or undefined if the relay is
+ * not open.
+ */
 export function elementsOf(
   listener: Listener,
   kernelForwards: boolean,
@@ -109,10 +119,12 @@ export function elementsOf(
   const servicesMapName = isNodePort ? "node_services" : "services";
 
   if (sources !== undefined && !isNodePort) {
+    // A frontend in the "guarded" set accepts only the client networks in the "sources" set.
     add("guarded");
     for (const network of outermostNetworks(sources)) add("sources", "", `${key} . ${network}`);
   }
   if (inside.length === 0 && endpoints.length === 0) {
+    // Without endpoints, packets are either dropped silently or rejected. The "closed" sets list the ports to reject.
     if (isSilent) add(servicesMapName, "drop");
     else if (isNodePort) add("closed_node_ports");
     // A port in the Service CIDR needs no "closed" element, because unmatched traffic to that CIDR is rejected anyway.
@@ -158,10 +170,10 @@ function otherPortsElements({ frontend, endpoints }: Listener): Element[] {
 
 /**
  * Returns the nftables elements for the ingress proxy's HTTP ports, by frontend. The elements DNAT connections to the
- * same port on the proxy's private address, so that Wherry's firewall rules accept them.
+ * same port on the userspace proxy's address, so that Wherry's firewall rules accept them.
  *
- * A port is skipped if another process holds it. It is also skipped if a Service forwards a different public port to
- * it, because the firewall already accepts that traffic.
+ * A port is skipped if the proxy could not open it. A port is also skipped if clients reach it through a Service on a
+ * different `publicPort`, because the firewall already accepts Service traffic.
  */
 export function httpElements(
   http: HttpState | undefined,

@@ -24,15 +24,15 @@ import {
 } from "./table.ts";
 
 /**
- * Manages the proxy's kernel configuration: the nftables table, the route and the private address. Unprivileged tests
- * use a fake that only records calls.
+ * Manages the proxy's kernel configuration: the nftables table, the route for the Service CIDR, and the private address
+ * that the userspace proxy listens on. Unprivileged tests use a fake that only records calls.
  */
 export interface HostNetwork {
   /** Whether the kernel and nft support in-kernel forwarding. If not, all traffic goes through the userspace proxy. */
   canForward(): Promise<boolean>;
   /** Adds the private address (see `defaultPrivateAddress`), and routes the Service CIDR to this host. */
   prepare(serviceCidr: string, privateAddress: string): Promise<void>;
-  /** Programs `view` into the kernel atomically, or throws. Cheap if little or nothing has changed. */
+  /** Programs `spec` into the kernel atomically, or throws. Cheap if little or nothing has changed. */
   apply(view: KernelView): Promise<void>;
   /** Restores anything that another process has removed. Returns descriptions of the missing parts, for the log. */
   restore(): Promise<readonly string[]>;
@@ -48,11 +48,11 @@ export const routeProtocol = 243;
  */
 export const defaultPrivateAddress = "169.254.43.1";
 
-/** `restore` checks the nftables rules once in this many calls, and also after any ruleset change. */
+/** `restore` checks the nftables rules on every Nth call, and also after any ruleset change. */
 const ruleCheckRounds = 12;
 /**
- * `restore` checks legacy iptables once in this many calls, if it is in use. This is more frequent because legacy
- * iptables has no change notifications.
+ * `restore` checks the legacy iptables rules, if there are any, on every Nth call. They are checked more often than
+ * nftables, because legacy iptables has no change notifications.
  */
 const legacyCheckRounds = 3;
 
@@ -63,7 +63,10 @@ export class LinuxNetwork implements HostNetwork {
   #chains = new Set<string>();
   #netlink: Netlink | undefined;
   #unrepliedConnections: UnrepliedConnections | undefined;
-  /** Detects ruleset changes by other processes. Without netlink, this needs a monitor process. */
+  /**
+   * Detects ruleset changes by other processes. `RulesGeneration` uses netlink. If netlink is unavailable,
+   * `RulesMonitor` runs a child process instead.
+   */
   #rulesWatcher: RulesMonitor | RulesGeneration | undefined;
   /** The number of calls to `restore` so far. */
   #round = 0;
@@ -229,7 +232,8 @@ async function deleteAffinities(stale: readonly StaleEntry[], { serviceCidr }: K
       )
     )
       keys.push(key);
-  // Delete them one by one, so that an entry that has just expired does not fail the others.
+  // Delete each entry in its own transaction. An entry may have just expired, which would make a combined transaction
+  // fail.
   for (const key of keys) await nft(`delete element ip ${table} affinity { ${key} }\n`).catch(() => {});
 }
 

@@ -1,16 +1,16 @@
 /**
- * Opens the host's firewall for the ingress proxy's HTTP ports over IPv6. firewall.ts accepts IPv4 connections because
- * they are DNATed to the proxy's private address. IPv6 connections are not DNATed, so this table gives them the
- * conntrack mark of forwarded Service traffic, which firewall.ts also accepts.
+ * Opens the host's IPv6 firewall for the ingress proxy's HTTP ports. A small nftables table sets `forwardedMark` on
+ * connections to these ports, and the rules from firewall.ts accept that mark. IPv4 needs no such table, because IPv4
+ * connections are DNATed to the proxy, and firewall.ts accepts them for that reason.
  */
 import { run } from "../../../env/real/host/run_tool.ts";
 import { forwardedMark } from "./chains.ts";
 import { tableName } from "./table.ts";
 
 /**
- * Replaces the IPv6 table, or removes it if there are no ports. The kubelet reads the table's `published` set
- * (node/network/real/pod_firewall.ts). Returns false on failure instead of throwing, because a kernel that cannot load
- * the table has no IPv6 firewall to open.
+ * Replaces the IPv6 table, or removes it if there are no ports. The kubelet reads the ports from the nftables set named
+ * `published` (see node/network/real/pod_firewall.ts). Returns whether nft succeeded. A failure is harmless, because a
+ * kernel that cannot load the table has no IPv6 firewall either.
  */
 export async function publishIpv6Ports(serviceCidr: string, ports: readonly number[]): Promise<boolean> {
   const table = `table ip6 ${tableName(serviceCidr)}`;

@@ -34,7 +34,10 @@ const view = (parts: Record<string, readonly Element[]>): KernelView => ({
   ...baseView,
   parts: new Map(Object.entries(parts)),
 });
-/** The listener's elements, with fixed private ports. */
+/**
+ * Returns the listener's nftables elements. Its relays (sockets of the userspace proxy) get fixed ports: 40002 for
+ * clients outside the cluster ("/outsiders"), and 40001 for the default relay.
+ */
 function elementsFor(listener: Listener, kernelForwards = true): Element[] {
   const relays = relaysOf(listener, kernelForwards).map(({ audience }) => audience);
   return elementsOf(listener, kernelForwards, (audience) =>
@@ -64,6 +67,7 @@ describe("a listener's elements", () => {
   });
 
   test("have separate endpoints for external clients if externalTrafficPolicy is Local", () => {
+    // `inside` holds the endpoints for clients inside the cluster.
     const local = { exposure: "local", inside: [pod(5), pod(6)] } as const;
     expect(describeElements(listenerAt("192.0.2.9", [pod(5)], local))).toEqual([
       "services 192.0.2.9 . tcp . 80 : goto local",
@@ -114,7 +118,7 @@ describe("the kernel's table", () => {
     expect(text.startsWith("table ip wherry-proxy-10.43.0.0-16\ndelete table ip wherry-proxy-10.43.0.0-16\n")).toBe(
       true,
     );
-    // It also has spare chains for Services that gain endpoints.
+    // The table also has spare chains for Services that gain endpoints.
     for (const name of ["node_local", "node_pick_1", "node_pick_32", "node_outsiders_pick_1", "pick_4"])
       expect(text.split(`chain ${name} {`)).toHaveLength(2);
   });
@@ -126,6 +130,7 @@ describe("the kernel's table", () => {
       const { status, stdout, stderr } = spawnSync("unshare", command, { input: probeTableScript(), encoding: "utf8" });
       expect([status, stderr]).toEqual([0, ""]);
       expect(stdout).toContain("lookup reg 1 set sources");
+      // nft 1.0 can generate a `byteorder` expression that newer kernels reject (see `sourceRangeRule` in table.ts).
       expect(stdout).not.toContain("byteorder");
     },
   );

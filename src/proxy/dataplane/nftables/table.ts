@@ -22,12 +22,12 @@ export interface KernelView extends ChainOptions {
   readonly serviceCidr: string;
   /**
    * The ingress proxy's HTTP ports to open in the host's IPv6 firewall. The IPv4 ports need no separate field, because
-   * they are elements in `parts`.
+   * they are in `elementGroups`.
    */
   readonly ipv6Ports?: readonly number[];
   /**
-   * The elements, split into disjoint parts, such as one per frontend. An unchanged part keeps its object identity, so
-   * that diffs can skip it.
+   * The elements of all maps and sets, in groups. For example, each frontend (a Service address and port) has a group.
+   * An unchanged group stays the same array object, so that diffs can skip it.
    */
   readonly parts: ReadonlyMap<string, readonly Element[]>;
 }
@@ -36,7 +36,7 @@ export interface ElementChange {
   /** The elements to delete. An element whose value changed is in both `removed` and `added`. */
   readonly removed: readonly Element[];
   readonly added: readonly Element[];
-  /** The old and new contents of each part that changed. */
+  /** The old and new contents of each group that changed. */
   readonly parts: readonly { readonly before: readonly Element[]; readonly after: readonly Element[] }[];
 }
 
@@ -55,7 +55,22 @@ export function removeTableScript(serviceCidr: string): string {
 const frontendType = "ipv4_addr . inet_proto . inet_service";
 const nodePortType = "inet_proto . inet_service";
 
-/** The nft declaration of each map and set. Indexes use `typeof numgen`, because nft has no type name for them. */
+/**
+ * The nft declaration of each map and set, without the closing brace. The prefix "node_" means node ports, and
+ * "outsiders_" means clients outside the cluster.
+ * - services: selects the chain that handles a frontend.
+ * - picks: selects the chain that picks a random endpoint index.
+ * - endpoints: maps that index to an endpoint. It is declared with `typeof`, because nft has no type name for the
+ *   index.
+ * - relays: the ports of the userspace proxy.
+ * - cluster_ips: ClusterIPs from additional ServiceCIDRs.
+ * - closed: frontends that have no endpoints.
+ * - kept_ports: sockets of host processes, which are not redirected.
+ * - guarded, sources: frontends with source ranges, and those ranges.
+ * - sticky: frontends with session affinity.
+ * - loops: hairpin connections, from a pod to itself.
+ * - other_ports: addresses that forward all otherwise unmatched ports.
+ */
 const setDeclarations: Readonly<Record<SetName, string>> = {
   services: `map services { type ${frontendType} : verdict`,
   node_services: `map node_services { type ${nodePortType} : verdict`,
@@ -128,8 +143,9 @@ export function fullTableScript(view: KernelView): string {
     size 262144
   }
 `;
-  // The chain `leaving` records session affinity at priority srcnat - 15. It must run before the NetworkPolicy chain
-  // (srcnat - 10), because once that chain has translated a connection, later nat chains on the hook are skipped.
+  // The chain `remember` records session affinity. `leaving` jumps to it at priority srcnat - 15, ahead of the
+  // NetworkPolicy chain at srcnat - 10. The order matters: once the NetworkPolicy chain has applied SNAT, the kernel
+  // skips the remaining nat chains.
   const forwardingChains = `  chain other_ports {
     ip saddr != ${view.clusterCidr} ct mark set ct mark | ${masqueradeMark}
     ct mark set ct mark | ${forwardedMark}
@@ -208,7 +224,7 @@ ${rejectRules}
 `;
 }
 
-/** The element changes from `from` to `to`, which must be views of the same table. */
+/** Returns the element changes between two versions of the same table. */
 export function changedElements(from: KernelView, to: KernelView): ElementChange {
   const parts: ElementChange["parts"][number][] = [];
   for (const [name, after] of to.parts) {
@@ -266,7 +282,10 @@ export function changeText({ removed, added }: Pick<ElementChange, "removed" | "
 
 const formatElement = ({ key, value }: Element) => (value === "" ? key : `${key} : ${value}`);
 
-/** A script that creates and deletes a table with every feature. It fails if the kernel or nft lacks one. */
+/**
+ * Returns a script that tests for in-kernel forwarding support, by creating and deleting a sample table. The script
+ * fails if the kernel or nft lacks a required feature.
+ */
 export function probeTableScript(): string {
   const key = "192.0.2.1 . tcp . 80";
   const part: Element[] = [

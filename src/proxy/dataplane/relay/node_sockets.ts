@@ -3,8 +3,8 @@ import type net from "node:net";
 import type { TcpListener } from "./stream.ts";
 
 /**
- * Starts listening. Throws if the port cannot be bound. Later errors are ignored, because they concern only connections
- * that have not been accepted yet.
+ * Starts listening. Throws if the port cannot be bound. Later server errors are ignored, because they only mean that an
+ * incoming connection could not be accepted.
  */
 export function startListening(server: net.Server, options: net.ListenOptions): Promise<TcpListener> {
   return new Promise((resolve, reject) => {

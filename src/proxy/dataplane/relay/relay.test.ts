@@ -5,7 +5,7 @@ import type { EndpointAddress } from "../../state.ts";
 import { Relay } from "./relay.ts";
 import type { ConnectOutcome, Stream, StreamEvents, TcpSockets } from "./stream.ts";
 
-/** A stream that records its calls, and reports a full buffer on demand. */
+/** A stream that records its calls. "finish" means that a FIN was sent. Set `full` to simulate a full write buffer. */
 class RecordingStream implements Stream {
   readonly calls: string[] = [];
   full = false;
@@ -160,7 +160,7 @@ describe("Relay", () => {
     const { fromClient, client, backend, open, state } = setUpRelay(1);
     const fromBackend = open();
     fromClient.ended();
-    // Bun closes a socket by itself after both FINs, and emits no `end` if the local FIN was first.
+    // If the proxy has already sent its FIN, Bun reports the peer's FIN only as a close, without an `end` event.
     fromBackend.closed(undefined);
     expect(client.calls).toEqual(["close"]);
     expect(backend.calls).toEqual(["finish"]);

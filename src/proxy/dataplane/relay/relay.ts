@@ -87,7 +87,8 @@ export class Relay {
     const endpoint =
       (this.#failedEndpoints?.size ?? 0) < maxAttempts ? balancer.pick(client, this.#failedEndpoints) : undefined;
     if (endpoint === undefined) {
-      // Defer the reset, because the accept callback has not returned the client's event handlers yet.
+      // Defer the abort, because this code may run in the constructor, before the client's socket has its event
+      // handlers.
       queueMicrotask(() => this.abort());
       return;
     }
@@ -128,6 +129,10 @@ export class Relay {
   }
 }
 
+/**
+ * Handles the events of one socket, either the client's or the backend's, and forwards them to the other socket
+ * (`peer`).
+ */
 class Side implements StreamEvents {
   stream: Stream | undefined;
   peer: Side | undefined;
@@ -189,7 +194,8 @@ class Side implements StreamEvents {
       this.#relay.abort();
       return;
     }
-    // Treat a clean close as a FIN, because the runtime may report the second FIN only as a close.
+    // Treat a clean close as a received FIN. If this socket has already sent its own FIN, the runtime may skip the
+    // `ended` event.
     this.ended();
     this.#relay.sideClosed();
   }

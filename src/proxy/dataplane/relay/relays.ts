@@ -25,8 +25,9 @@ export interface RelayTargets {
 export interface LiveRelay {
   readonly port: number;
   /**
-   * Replaces the targets, and resolves once they are in effect. If an endpoint was removed, returns the time at which
-   * the load balancer last picked an endpoint. Otherwise returns -Infinity.
+   * Replaces the targets, and resolves once they are in effect. The result is the latest time at which a removed
+   * endpoint may have been given a connection, or -Infinity if no endpoint was removed. The caller uses it to give such
+   * connections time to be accepted.
    */
   setTargets(targets: RelayTargets): Promise<number>;
   /** Stops accepting connections. Open connections continue until they close. Never throws. */
@@ -39,6 +40,7 @@ export interface TcpRelays {
   abort(): Promise<void>;
 }
 
+/** Applies the targets to the load balancer. Returns the time that `LiveRelay.setTargets` describes. */
 function configureBalancer(balancer: Balancer, { endpoints, affinitySeconds, relayOptions }: RelayTargets): number {
   balancer.usesLeastConnections = relayOptions.balance === "leastConnections";
   return balancer.setEndpoints(endpoints, affinitySeconds);

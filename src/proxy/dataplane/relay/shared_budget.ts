@@ -1,5 +1,6 @@
 import type { ConnectionBudget } from "./tcp.ts";
 
+/** The index of each thread's counters. "thread" is the worker thread that forwards connections. */
 const threadIndexes = { main: 0, thread: 1 } as const;
 
 /**
@@ -22,6 +23,7 @@ export class SharedBudget implements ConnectionBudget {
     this.#threadIndex = threadIndexes[thread];
   }
 
+  /** This thread's limit: the total limit minus the other thread's open connections. */
   get limit(): number {
     return this.totalLimit - Atomics.load(this.counts, 1 - this.#threadIndex);
   }

@@ -2,13 +2,16 @@ import type { EndpointAddress } from "../../state.ts";
 
 /** A TCP connection in the userspace proxy, reduced to the operations that both Bun's sockets and node:net support. */
 export interface Stream {
-  /** Writes a chunk, buffering it if necessary. If it returns false, stop writing until `drained`. */
+  /**
+   * Writes a chunk, buffering it if necessary. Returns false if the caller should stop writing until the `drained`
+   * event.
+   */
   write(chunk: Uint8Array): boolean;
   pause(): void;
   resume(): void;
   /** Sends FIN after pending writes. The other direction stays open. */
   finish(): void;
-  /** Releases the socket after pending writes. Call it when both directions have finished. */
+  /** Releases the socket after pending writes. Call it after FIN has been both sent and received. */
   close(): void;
   /** Enables TCP keepalive probes after a minute of silence. */
   keepAlive(): void;

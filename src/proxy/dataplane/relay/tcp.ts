@@ -21,7 +21,7 @@ export interface TcpListenerOptions {
   readonly port: number;
   readonly balancer: Balancer;
   readonly budget: ConnectionBudget;
-  /** Returns the Service's current options. */
+  /** Returns the Service's current options for the userspace proxy, such as its connection limit. */
   readonly relayOptions?: () => RelayOptions;
   /** The address that clients connect to, for the PROXY protocol header. */
   readonly frontend?: EndpointAddress;
@@ -40,8 +40,8 @@ export interface TcpListener {
 }
 
 /**
- * The interval of the sweep that enables TCP keepalive on open connections. Most short connections close before the
- * next sweep, so they never need the system calls.
+ * The interval of the sweep that enables TCP keepalive on open connections. Enabling it costs system calls, so it is
+ * not done on accept: most short connections close before the next sweep.
  */
 const keepAliveSweepIntervalMs = 30_000;
 

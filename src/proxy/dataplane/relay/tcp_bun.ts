@@ -6,8 +6,8 @@ const keepAliveMs = 60_000;
 
 /**
  * A stream on Bun.listen or Bun.connect, which have these quirks (Bun 1.4.5):
- * - `end()` loses the reply if the other direction is open, so FIN is sent with `shutdown()`.
- * - After both FINs, Bun closes the socket by itself. If the local FIN was first, it emits `close` without `end`.
+ * - `end()` discards any data that the peer sends afterwards, so this class half-closes with `shutdown()`.
+ * - After both FINs, Bun closes the socket by itself. If this side sent FIN first, Bun emits `close` without `end`.
  * - `terminate()` sends RST. A received RST is reported as `close` with an error.
  * - Each chunk is a copy that may be retained.
  */

@@ -202,7 +202,7 @@ export function tcpContract(name: string, sockets: TcpSockets): void {
       const listener = await proxy([endpoint]);
       const socket = await client(listener.port);
       socket.pause();
-      // The transfer stalls once the kernel's buffers and one chunk are full.
+      // The transfer stalls once the kernel's buffers are full and the proxy has queued one chunk.
       let previousBytes = -1;
       await until(() => {
         const sentBytes = (backendSocket?.bytesWritten ?? 0) - (backendSocket?.writableLength ?? 0);
@@ -333,7 +333,7 @@ function block(seed: number, n: number): Uint8Array {
   return bytes;
 }
 
-/** Sends `bytes` (a multiple of 64 KiB) and a FIN, as fast as the socket takes them. */
+/** Sends `byteCount` bytes (a multiple of 64 KiB) as fast as the socket accepts them, and then sends FIN. */
 function send(socket: net.Socket, bytes: number, seed: number): void {
   let n = 0;
   const writeMore = () => {

@@ -26,7 +26,7 @@ export interface UdpListenerOptions {
 export interface UdpListener {
   readonly port: number;
   readonly flows: number;
-  /** Closes the flows to removed endpoints, so that their clients' next datagrams go to another endpoint. */
+  /** Closes each flow whose endpoint was removed, so that the client's next datagram goes to another endpoint. */
   endpointsChanged(): void;
   close(): void;
 }
@@ -87,8 +87,8 @@ export async function listenUdp(options: UdpListenerOptions): Promise<UdpListene
       let oldest: [string, Flow] | undefined;
       for (const entry of flows)
         if (oldest === undefined || entry[1].lastActiveMs < oldest[1].lastActiveMs) oldest = entry;
-      // This listener has no flow to evict, because other listeners use the entire budget. Drop the datagram: UDP
-      // clients retry.
+      // If other listeners use the entire budget, this listener has no flow to evict. In that case, drop the datagram
+      // and let the client retry.
       if (oldest === undefined) return undefined;
       closeFlow(...oldest);
     }

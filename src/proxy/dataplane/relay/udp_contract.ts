@@ -219,7 +219,8 @@ export function udpContract(name: string, sockets: UdpSockets): void {
       expect(await c.request(udpProxy.port, "1")).toBe("1");
       expect(udpProxy.listener.flows).toBe(2);
       await a.request(udpProxy.port, "3");
-      // Only b's flow was evicted. So far, a, b and c have used one socket each.
+      // Only b's flow was evicted, so the server has still seen only three source ports. The next request from b opens
+      // a new flow, with a fourth port.
       expect(server.clients.size).toBe(3);
       await b.request(udpProxy.port, "2");
       expect(server.clients.size).toBe(4);

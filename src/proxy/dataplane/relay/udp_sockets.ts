@@ -58,7 +58,10 @@ export const bunUdp: UdpSockets = {
   },
 };
 
-/** Calls `send`, and passes any exception to `events.error`. Bun throws a pending ICMP error from the next send. */
+/**
+ * Calls `send`, and passes any exception to `events.error`. If an earlier datagram caused an ICMP error, Bun throws
+ * that error on the next send.
+ */
 function trySend(send: () => boolean, events: UdpEvents): boolean {
   try {
     return send();

@@ -3,7 +3,7 @@
  * - `listen tcp|udp ADDRESS PORT NAME` prints "listening", and responds to each message with "NAME message".
  * - `request tcp|udp ADDRESS PORT TEXT MS` prints the response, or the error's code.
  * - `lookup SERVER NAME` queries a DNS server, and prints the number of addresses and the first one.
- * - `keep ADDRESS PORT` sends each line of standard input over one TCP connection, and prints each response.
+ * - `keep ADDRESS PORT` keeps one TCP connection open, sends each line of standard input, and prints the responses.
  * - `keep-udp ADDRESS PORT` does the same with one UDP socket.
  * - `control DIRECTORY VERSION STATE EXECUTABLE ARGS...` acts as a control plane: it connects, applies STATE, prints
  *   the proxy's PID and keeps running.

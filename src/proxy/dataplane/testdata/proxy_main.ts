@@ -23,6 +23,7 @@ try {
     dnsServers: () => [],
     log,
     signal: stop.signal,
+    // How often the proxy checks its nftables rules and restores them if they are missing.
     restoreIntervalMs: 500,
   });
   process.exit(0);

@@ -7,8 +7,8 @@ import type { Random } from "../../../env/random.ts";
 import type { Destinations } from "./destinations.ts";
 
 /**
- * The dependencies of a backup route. `client` (the API client), `caller` (the RPC client for nodes) and `archive` act
- * with the permissions of the user who sent the request.
+ * The dependencies of a backup route. The inherited API and RPC clients, and `archive`, all act with the permissions of
+ * the user who sent the request.
  */
 export interface BackupContext extends VolumeCluster {
   readonly random: Random;

@@ -1,6 +1,6 @@
 /**
- * The route `/wherry/v1/data/`, through which the console manages volumes, backups and the trash. Its code is loaded on
- * the first request.
+ * The route `/wherry/v1/data/`, through which the console manages volumes, backups and the trash (deleted data that can
+ * still be recovered). The route's code is loaded on the first request.
  */
 
 import type { NodeCaller } from "../../../additions/rpc/operation.ts";

@@ -148,6 +148,10 @@ export class DataService {
     };
   }
 
+  /**
+   * Returns the trash item ("deletion") with this ID. Throws if the user may not perform `operation`, or if a purge
+   * could miss data on an unreachable node.
+   */
   async #findDeletion({ identity, api }: Caller, operation: string, id: string) {
     if (!this.#mayCreate(identity, "volumeoperations", operation)) {
       const reason = `"${identity.name}" may not create volumeoperations.wherry. Ask an administrator before it expires`;

@@ -7,6 +7,7 @@ import type { Destination } from "../../../additions/backup/destination.ts";
 import { type BackupSchedule, destinationAt } from "../../../additions/backup/schedule.ts";
 import type { Env } from "../../../env/env.ts";
 
+/** `to` is the directory or the s3:// URL, and `s3` holds the bucket's endpoint and credentials. */
 type Target = Pick<BackupSchedule, "to" | "s3">;
 
 const defaultTimeoutMs = 20_000;
@@ -14,8 +15,8 @@ const defaultTimeoutMs = 20_000;
 export class Destinations {
   readonly #env: Pick<Env, "clock" | "disk" | "httpClient">;
   /**
-   * The number of calls to each destination that have timed out but not returned. Such a destination gets no new calls,
-   * because each call into a hung file system blocks a thread that the store also needs.
+   * For each destination, the number of calls that have timed out but are still running. New calls are rejected while
+   * the number is above 0, because each call into a hung file system blocks an I/O thread that the store also needs.
    */
   readonly #overdueCalls = new Map<string, number>();
 
@@ -23,7 +24,7 @@ export class Destinations {
     this.#env = env;
   }
 
-  /** Opens a destination without a timeout, for callers that enforce their own. */
+  /** Opens a destination without a timeout, for callers that enforce their own timeout. */
   open({ to, s3 }: Target, signal: AbortSignal): Destination {
     return destinationAt(to, s3, this.#env, signal);
   }

@@ -7,7 +7,10 @@ import { Jobs, type JobsOptions, type JobWork } from "./jobs.ts";
 const jobInfo = { kind: "restore", subject: "namespace shop", user: "ada" } as const;
 const neverFinishes: JobWork = () => new Promise(() => {});
 
-/** Creates a fake store, and a factory for servers that share it. */
+/**
+ * Creates a fake store, and a factory for servers that share it. The servers run "jobs": backups and restores started
+ * from the web console, not Kubernetes Jobs.
+ */
 function fakeCluster({ clock, random }: Pick<JobsOptions, "clock" | "random">) {
   const state = { writes: 0, isDown: false, clusterId: "c1" };
   const values = new Map<string, { value: Uint8Array; modRevision: number }>();
@@ -39,6 +42,7 @@ test("every server reports a job's progress and result", async () => {
       for (let line = 0; line < 150; line++) await print(`line ${line}`);
       showProgress({ text: "copying" });
       await sleep(sim.clock, 300_000);
+      // Returning false marks the job as "incomplete".
       return false;
     });
     await sim.clock.advance(200_000);
@@ -69,7 +73,7 @@ test("a job is reported as interrupted if its server stops", async () => {
     await second.jobs.start(jobInfo, () => Promise.reject(new Error("the disk is full")));
     await sim.clock.advance(1000);
     expect(await server("n1").jobs.list()).toMatchObject([{ state: "failed", error: "the disk is full" }]);
-    // A restore gives the cluster a new ID, so the jobs from before the restore are ignored.
+    // Restoring the whole cluster from a backup gives it a new ID. Jobs recorded under the old ID are ignored.
     state.clusterId = "c2";
     expect(await second.state()).toBeUndefined();
   });

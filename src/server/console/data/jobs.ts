@@ -38,6 +38,7 @@ const staleMs = 60_000;
 const maxLines = 100;
 const maxLineLength = 1000;
 
+/** The store holds one record per kind of job, so each job replaces the previous job of its kind. */
 const keyOf = (kind: Kind) => keyBytes(`/wherry/data-jobs/${kind}`);
 
 export class Jobs {
@@ -97,6 +98,7 @@ export class Jobs {
       for (;;) {
         await sleep(clock, saveEveryMs, stopSaving.signal);
         if (stopSaving.signal.aborted) return;
+        // Refresh `updatedAt` as a heartbeat, so that other servers do not consider the job interrupted.
         change({});
         await this.#update(job);
       }
@@ -136,8 +138,8 @@ export class Jobs {
 
   async #load(kind: Kind): Promise<{ readonly job: DataJob | undefined; readonly revision: number }> {
     const { store, clock, nodeName, clusterId } = this.#options;
-    // Copy the local jobs first. A job that finishes during the read is removed from `#localJobs`, while the read may
-    // still return its older record.
+    // Copy `#localJobs` before reading the store. If a job finishes during the read, it leaves `#localJobs`, but the
+    // read may still return its old "running" record. The copy keeps that job from being reported as interrupted.
     const localJobsBeforeRead = new Map(this.#localJobs);
     const [stored] = (await store.range({ key: keyOf(kind) })).kvs;
     if (stored === undefined) return { job: undefined, revision: 0 };
@@ -148,8 +150,8 @@ export class Jobs {
     if (record.clusterId !== clusterId()) return { job: undefined, revision };
     const localJob = this.#localJobs.get(job.id) ?? localJobsBeforeRead.get(job.id);
     if (localJob !== undefined || job.state !== "running") return { job: localJob ?? job, revision };
-    // The job is not running in this process. It was interrupted if this server started it before a restart, or if its
-    // server has stopped updating the record.
+    // The record says "running", but the job is not running in this process. If the record names this server, a restart
+    // has interrupted the job. If it names another server, the job counts as interrupted once the record is stale.
     const isInterrupted = job.server === nodeName || clock.now() - Date.parse(job.updatedAt) > staleMs;
     return { job: isInterrupted ? { ...job, state: "interrupted", progress: undefined } : job, revision };
   }

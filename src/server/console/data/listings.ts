@@ -36,6 +36,7 @@ export async function visibleVolumes(
 ): Promise<DataList<VolumeSummary>> {
   const isVisibleAt = await createVisibilityCheck(cluster, isVisible);
   const { volumes, warnings } = await listVolumes(cluster, namespace, ({ metadata, spec, status }) =>
+    // A bound volume always belongs to the current namespace, so pass Infinity to skip the age check.
     isVisibleAt(spec.claimRef?.namespace, status.phase === "Bound" ? Infinity : Date.parse(metadata.creationTimestamp)),
   );
   return { items: volumes, warnings, isFiltered: !isVisible(undefined) };
@@ -55,6 +56,7 @@ export async function visibleTrash(cluster: VolumeCluster, isVisible: IsVisible)
         deletedAt: rfc3339(deletedAtMs),
         expiresAt: rfc3339(expiresAtMs),
         objects: kept?.objectCount ?? 0,
+        // Why the data does not expire. Undefined if it expires normally.
         keptBecause: keptBecause && describeKeepReason(keptBecause),
         volumes: volumesIn({ entries }).map(({ volume }) => volume.spec.claimRef?.name ?? volume.metadata.name),
         bytes: sizes.length === 0 ? undefined : sizes.reduce((sum, bytes) => sum + bytes),

@@ -28,8 +28,9 @@ const Location = z
   );
 
 export const ScheduleRequest = z.strictObject({
-  /** The cron schedule. If this or another optional field is omitted, it keeps its current value. */
+  /** The cron schedule. Like the other optional fields, it keeps its current value if omitted. */
   schedule: validatedString(scheduleProblem).optional(),
+  // The backup destination.
   to: Location.optional(),
   createDirectory: z.boolean().default(false),
   /** Confirms that the backups missing from the destination were removed on purpose. */
@@ -40,7 +41,7 @@ export const ScheduleRequest = z.strictObject({
     .optional(),
   volumes: z.boolean().optional(),
   bindMounts: z.boolean().optional(),
-  /** The age public key to encrypt with. Default: the key of the current schedule. */
+  /** The public key to encrypt with, in the format of the `age` tool. Default: the key of the current schedule. */
   recipient: z
     .string()
     .regex(/^age1[0-9a-z]+$/, "must be an age public key, which starts with age1")
@@ -59,7 +60,7 @@ export type ScheduleRequest = z.infer<typeof ScheduleRequest>;
 
 const SavedBackup = z.strictObject({
   backup: z.string().refine((name) => parseBackupName(name) !== undefined, "must be the file name of a backup"),
-  /** An age identity file or a passphrase. Default: the schedule's passphrase. */
+  /** The contents of an `age` private key file, or a passphrase. Default: the schedule's passphrase. */
   key: z.string().min(1).optional(),
 });
 export type SavedBackup = z.infer<typeof SavedBackup>;
@@ -74,10 +75,15 @@ export const RestoreRequest = SavedBackup.extend({
   path: InnerPath.optional(),
   /** The name to restore under: a PVC name if `claim` is set, and otherwise a namespace name. */
   newName: ObjectName.optional(),
+  // Replace existing data.
   inPlace: z.boolean().default(false),
+  // Continue even if a workload's volumes would be from different points in time.
   allowMixed: z.boolean().default(false),
+  // Re-create a workload even if another workload now writes to its data.
   allowSecondWriter: z.boolean().default(false),
+  // Continue even if the namespace was deleted and re-created for different users.
   allowNewUsers: z.boolean().default(false),
+  // Allow another cluster's backup to replace existing data.
   fromOtherCluster: z.boolean().default(false),
 })
   .refine(({ claim, path }) => path === undefined || claim !== undefined, "a path requires a claim")
@@ -89,7 +95,9 @@ export type RestoreRequest = z.infer<typeof RestoreRequest>;
 
 export const PurgeRequest = z.strictObject({ id: z.string() });
 export const UndeleteRequest = PurgeRequest.extend({
+  // Replace the data of an existing PVC or path with the same name.
   replace: z.boolean().default(false),
+  // Continue even if some data or objects are missing.
   partial: z.boolean().default(false),
   allowSecondWriter: z.boolean().default(false),
   allowNewUsers: z.boolean().default(false),

@@ -1,4 +1,7 @@
-/** Previews and runs the restore of a namespace, a PVC, or a path inside a volume. A preview changes nothing. */
+/**
+ * Previews and runs the restore of a namespace, a PVC, or a path inside a volume. A preview changes nothing. A "member"
+ * of a restore plan is one PVC or host path, and the "origin" describes which cluster the backup came from.
+ */
 import { BackupError } from "../../../additions/backup/backup_error.ts";
 import { podsOfVolume } from "../../../additions/volumes/hold/volume_pods.ts";
 import type { RestoreContext, RestoreSource } from "../../../additions/volumes/restore/context.ts";
@@ -84,8 +87,10 @@ async function planClaim(
   return { data, origin, plan: await planData(context, data, request, origin.otherCluster) };
 }
 
-/** Describes for the preview what the restore does to one member of its plan, which is a PVC or a host path. */
+/** Describes how the restore would affect one PVC or host path. */
 async function describeMember(client: Client, member: ReadyMember): Promise<RestorePreview["claims"][number]> {
+  // `data` is the snapshot to restore, and `missing` says why there is none. `live` is the item as it exists in the
+  // cluster now. `write` names the target node, and is set only if data will be written.
   const { claimName, action, data, missing, live, write } = member;
   const description = {
     name: claimName ?? labelOf(member),

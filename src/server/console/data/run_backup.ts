@@ -21,7 +21,7 @@ const archiveTimeoutMs = 20 * 60_000;
 export async function prepareBackup(context: BackupContext): Promise<{ subject: string; work: JobWork }> {
   const { client, clock, destinations, stopSignal: signal } = context;
   const schedule = await requireSchedule(context);
-  // `seal` holds the encryption settings: a passphrase or age recipients.
+  // `to` is the destination. `seal` holds the encryption settings: a passphrase, or public keys for the `age` tool.
   const { to, s3, seal, volumes } = schedule;
   await destinations.use(schedule, (destination) => checkDestination(client, destination));
   if (volumes) await checkRestic(context);
@@ -36,6 +36,10 @@ export async function prepareBackup(context: BackupContext): Promise<{ subject: 
           encryption,
           settings: volumes,
           signal,
+          /**
+           * `progress.finished` is the result for one item, such as a volume. Its `gap` says why the item was not saved
+           * properly. Such problems are printed at the end.
+           */
           onProgress(progress) {
             if (!("finished" in progress)) {
               const { doneBytes, totalBytes } = progress;

@@ -60,8 +60,8 @@ function decryptionFor({ seal }: BackupSchedule, key: string | undefined): Decry
 }
 
 /**
- * Throws if the backup's scrypt work factor is so high that decrypting it would stall the server. Only the archive's
- * header is checked, because the backup's key file for volume data uses the same work factor.
+ * Throws if decrypting the backup would stall the server because its scrypt work factor is too high. The volume data
+ * has a separate key file with the same work factor, so checking the archive's header is enough.
  */
 async function checkWorkFactor(destination: Destination, name: string): Promise<void> {
   let header = "";

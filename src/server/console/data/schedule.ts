@@ -41,7 +41,7 @@ export async function backupsOverview({ client, clock, destinations }: BackupCon
   });
   if (schedule === undefined) return { problems, warnings: [], backups: [] };
   const state = await findBackupState(client);
-  // `findLoss` returns a message if backups have disappeared from the destination.
+  // `lossMessage` is set if backups have disappeared from the destination.
   const [files, lossMessage] = await destinations
     .use(schedule, (destination) => Promise.all([destination.list(), findLoss(client, destination)]))
     .catch((error: unknown) => {
@@ -54,7 +54,8 @@ export async function backupsOverview({ client, clock, destinations }: BackupCon
   if (scheduleProblem !== undefined) problems.push(scheduleProblem);
   const gaps = await backupCoverageGaps(client, { problem: scheduleProblem, state }, clock.now());
   const textOf = ({ finding }: Finding) => finding.charAt(0).toUpperCase() + finding.slice(1);
-  // If the schedule itself has a problem, every item is overdue, so report only that problem.
+  // If scheduled backups are failing or late, every volume is overdue too. In that case, omit the failures of
+  // individual volumes.
   const failures = gaps.filter(({ id }) => !isLeftOutFinding(id) && scheduleProblem === undefined).map(textOf);
   if (failures.length > 0) problems.push(...failures);
   else if (state?.volumeProblem) problems.push(`The last scheduled backup is incomplete: ${state.volumeProblem}`);
@@ -71,6 +72,8 @@ export async function backupsOverview({ client, clock, destinations }: BackupCon
     if (created === undefined) return [];
     const hasVolumeData = names.has(keyFileName(name));
     return [
+      // Only the name of a scheduled backup contains an `owner` ID. `keptBecause` says why a backup is kept beyond the
+      // retention policy.
       { name, bytes, created, isScheduled: owner !== undefined, hasVolumeData, keptBecause: keepReasons.get(name) },
     ];
   });
@@ -80,8 +83,8 @@ export async function backupsOverview({ client, clock, destinations }: BackupCon
 }
 
 /**
- * Returns the gaps in backup coverage: the findings about a specific volume or other item, and about items that the
- * schedule excludes.
+ * Returns the diagnostic findings about data that is not backed up. A finding is included if it concerns one specific
+ * item, such as a volume (`about` is set), or data that the schedule excludes.
  */
 async function backupCoverageGaps(client: Client, backups: Backups, nowMs: number): Promise<Finding[]> {
   if (scheduleOf(backups)?.volumes !== "on") return [];
@@ -91,6 +94,8 @@ async function backupCoverageGaps(client: Client, backups: Backups, nowMs: numbe
 }
 
 function summaryOf(stored: BackupSchedule): ScheduleSummary {
+  // `to` is the destination, and `seal` holds the encryption settings. While volume backups are turned off,
+  // `pausedVolumes` holds their previous settings.
   const { schedule, to, volumes, pausedVolumes, seal, s3 } = stored;
   return {
     schedule,
@@ -116,6 +121,7 @@ export async function changeSchedule(context: BackupContext, request: ScheduleRe
     volumeSettings: { bindMounts },
   });
   const { to, s3 } = settings;
+  // Validate the public key by encrypting test data with it.
   if (seal !== undefined) await Array.fromAsync(await encryptBackup(testContent(), seal));
   if (settings.volumes) await checkRestic(context);
   await context.destinations.use(settings, async (destination) => {
@@ -157,6 +163,9 @@ export async function checkRestic({ client, caller, clock }: BackupContext): Pro
   throw new BackupError(`volumes cannot be backed up, so nothing was changed: ${problems}`);
 }
 
+/**
+ * Generates a key pair for the `age` encryption tool. `identity` is the private key, and `recipient` is the public key.
+ */
 export async function generateKey(): Promise<{ readonly identity: string; readonly recipient: string }> {
   const { generateIdentity, identityToRecipient } = await import("age-encryption");
   const identity = await generateIdentity();

@@ -1,4 +1,9 @@
-/** Tests the automatic rollback of a source's commit, and how its stateless services are replaced. */
+/**
+ * Tests automatic rollbacks for Git sources (repositories that Wherry polls and deploys from), and how stateless
+ * services are replaced. Each deploy is recorded as a numbered release. A one-shot step is a service that runs to
+ * completion, such as a database migration. Once a new version of such a step has run, Wherry does not roll back
+ * automatically.
+ */
 
 import { expect } from "bun:test";
 import { sourceFindings } from "../../../additions/diagnosis/findings/source_findings.ts";
@@ -7,6 +12,9 @@ import { imageName } from "../../workloads/deploys/project.ts";
 import { composeFile, image, type Shop, scenario, service } from "../shop.test_support.ts";
 
 const crash = { command: "sim print cannot-connect print $PASSWORD exit 1" };
+/**
+ * Returns a Compose service that sets the environment variable LEVEL. Tests read LEVEL to see which version is running.
+ */
 const withLevel = (name: string, level: string, more: object = {}) =>
   service(name, { environment: { PROJECT: "shop", SERVICE: name, LEVEL: level, PASSWORD: "$PASSWORD" }, ...more });
 
@@ -14,7 +22,7 @@ async function addSource(shop: Shop, files: Record<string, string>, flags = ""):
   await shop.must(`source add ${await shop.cluster.push("shop", files)} -e PASSWORD=hunter22${flags}`);
 }
 
-/** Pushes a commit that fails, and returns the source's details after the rollback is due. */
+/** Pushes a commit that fails, waits long enough for an automatic rollback, and returns the output of `source show`. */
 async function pushFailing(shop: Shop, files: Record<string, string>): Promise<string> {
   await shop.cluster.push("shop", files);
   await shop.must("source sync shop --timeout 0");
@@ -179,7 +187,8 @@ for (const isRecorded of [true, false])
     async (shop, cluster) => {
       await addSource(shop, composeFile(withLevel("web", "1")));
       if (!isRecorded) {
-        // An earlier version of Wherry stores an apply with only these fields, and can leave the releases as they are.
+        // Simulate a deploy by an older Wherry version, which stores only these fields and may not record a release. It
+        // also stores no `trial`, the period in which a new release is watched for failures.
         const { status } = await shop.source("shop");
         const { commit, revision, at } = status.applied ?? {};
         const data = {

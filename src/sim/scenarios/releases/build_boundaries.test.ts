@@ -1,4 +1,7 @@
-/** Checks that every entry point builds and reads releases with only the caller's rights. */
+/**
+ * Checks that the caller's RBAC permissions are enforced for building images and reading build logs, at every entry
+ * point (CLI commands, the HTTP API and Git sources).
+ */
 import { expect } from "bun:test";
 import { deployPath } from "../../../additions/deploy/route/protocol.ts";
 import { AdminApi, send } from "../../api_requests.ts";

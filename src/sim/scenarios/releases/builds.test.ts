@@ -64,6 +64,7 @@ scenario("builds that are never deployed do not remove the images of a source's 
     await shop.must("build . --name shop-web -n shop");
   }
   await cluster.sleep(60_000);
+  // The two deployed images are kept, plus the six newest builds.
   expect(cluster.node.engine.images()).toHaveLength(2 + 6);
   await cluster.push("shop", { Dockerfile: dockerfile(1) });
   await shop.must("source sync shop");

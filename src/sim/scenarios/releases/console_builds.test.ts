@@ -1,4 +1,8 @@
-/** Tests how the deploy route, which the console uses, builds uploaded files. */
+/**
+ * Tests how the web console's deploy API builds images from uploaded files. The console first requests a preview, and
+ * then deploys with the preview's digest. A hazard is a risky change that the user must confirm by listing its ID in
+ * `allow`. IDs that start with "blank:" mean that a saved value would be lost.
+ */
 import { expect } from "bun:test";
 import { type DeployRequest, deployPath, type PreviewResponse } from "../../../additions/deploy/route/protocol.ts";
 import { checkout, composeFile, type Shop, scenario, service } from "../shop.test_support.ts";

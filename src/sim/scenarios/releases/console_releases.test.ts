@@ -1,4 +1,7 @@
-/** Tests the rollouts and rollbacks of the deploy route, which the console uses. */
+/**
+ * Tests rollouts and rollbacks through the web console's deploy API. A hazard is a risky change that the user must
+ * confirm by listing its ID in `allow`. The environment variable LEVEL shows which version is running.
+ */
 import { expect } from "bun:test";
 import { deployPath, type RollbackPreview } from "../../../additions/deploy/route/protocol.ts";
 import { composeFile, type Shop, scenario, service } from "../shop.test_support.ts";

@@ -1,4 +1,7 @@
-/** Tests that `wherry deploy` and `wherry compose up` notice a version that does not serve, and keep the domain. */
+/**
+ * Tests that `wherry deploy` and `wherry compose up` detect a broken version of an app, and that the app's domain keeps
+ * working.
+ */
 import { expect } from "bun:test";
 import { checkout, composeFile, image, scenario, service } from "../shop.test_support.ts";
 

@@ -1,4 +1,7 @@
-/** Tests releases and manual rollbacks. */
+/**
+ * Tests releases (the recorded deploys of an app) and manual rollbacks. The environment variable LEVEL shows which
+ * version of a service is running. `shop.deploy` deploys as the web console does.
+ */
 import { expect } from "bun:test";
 import { gzipSync } from "node:zlib";
 import { deployPath } from "../../../additions/deploy/route/protocol.ts";
@@ -248,7 +251,7 @@ scenario("a release whose pods crash is failed until they recover, and is no def
   await shop.deploy(crashing("2"));
   await cluster.sleep(70_000);
   expect(await shop.must("releases shop 2")).toMatch(/Outcome: +failed\nFailure: +Deployment web/);
-  // The same files again, which are replaced before the leader has checked them.
+  // Deploy the crashing files again as release 3. Release 4 replaces it before the leader has checked its health.
   await up(shop, crashing("2"));
   await up(shop, composeFile(withLevel("web", "4")));
   expect(await shop.outcomes()).toEqual(["4 deployed", "3 failed", "2 failed", "1 deployed"]);

@@ -1,4 +1,7 @@
-/** Tests that an app's saved domain and variables match what runs, whichever entry point deployed it last. */
+/**
+ * Tests that an app's saved domain and variables match the running app, whether it was last deployed by the CLI, the
+ * web console or a Git source.
+ */
 import { expect } from "bun:test";
 import { checkout, composeFile, scenario, service } from "../shop.test_support.ts";
 

@@ -92,7 +92,7 @@ export async function boot(sim: Simulation, count: 1 | 3, { flags = [] as string
     if (hasDocker) node.dockerVolumes = fakeDockerVolumes(node);
     await start(node);
   }
-  // The workloads start on n1, and the last node is never stopped.
+  // Run commands on the last node, because multi-node tests never stop it. The workloads start on n1.
   const admin = nodes.at(-1) as SimulatedNode;
   const attempt = async (line: string, options: { input?: string; killAfterMs?: number } = {}) => {
     const { code, stdout, stderr } = await complete(runWherry(sim, admin, line.split(" "), options));
@@ -138,7 +138,7 @@ export async function boot(sim: Simulation, count: 1 | 3, { flags = [] as string
           seen().every((each) => each === text) &&
           (nodeName ?? mounts()[0]?.node.name) === mounts()[0]?.node.name,
       ),
-    /** Applies the objects with their pod on n1, and writes `text` to every volume. */
+    /** Applies the objects, forces their pod onto n1, and writes `text` to every volume. */
     async install(text: string, ...items: object[]) {
       for (const { name } of nodes.slice(1)) await wherry(`cordon ${name}`);
       await apply(...items);

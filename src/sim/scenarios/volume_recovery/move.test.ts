@@ -40,6 +40,7 @@ test("a move includes a workload's local, anonymous and replicated volumes, or c
         [currentNode, otherNode] = [otherNode, currentNode];
       }
       await sees("one", currentNode);
+      // No volume is left with a hold, the lock that keeps pods from using it during a move.
       expect((await complete(volumes())).flatMap((volume) => holdOf(volume) ?? [])).toEqual([]);
       await protectedOn(otherNode);
     }

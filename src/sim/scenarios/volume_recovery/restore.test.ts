@@ -1,4 +1,9 @@
-/** Tests cluster restores on a host that still has the volumes and the trash of the earlier cluster. */
+/**
+ * Tests cluster restores on a host that still has the earlier cluster's volumes and trash.
+ * - The trash keeps the data of deleted volumes for `wherry undelete`. An entry with `keptBecause` does not expire.
+ * - A hold keeps pods from using a volume. Its `finish` field is the command that resolves the hold.
+ * - An image volume is the anonymous volume for a VOLUME path of a container image.
+ */
 
 import { describe, expect, setDefaultTimeout, test } from "bun:test";
 import { sleep } from "../../../env/clock.ts";
@@ -13,8 +18,8 @@ setDefaultTimeout(simulationTimeoutMs);
 await loadLazyModules();
 
 /**
- * The entries that each event removes from the data directory. If the kubelet's directory remains, Wherry can tell that
- * the host was a node before.
+ * The files and directories that Wherry's data directory loses in each scenario. If "kubelet" remains, Wherry can tell
+ * that the host was a node before.
  */
 const lostEntriesByEvent = {
   "the loss of the store": ["store", "pki", "cluster-uid"],
@@ -160,6 +165,8 @@ describe.each(Object.entries(lostEntriesByEvent))("after %s, a cluster restore o
       expect([code, text.includes("stays Pending")]).toEqual([1, false]);
     }));
 
+  // The claim is deleted once before the restore and once after it, which creates two trash entries. The trash is
+  // unmounted during the restore.
   test.each([
     "purges the first",
     "purges the second",

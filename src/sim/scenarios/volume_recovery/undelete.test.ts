@@ -1,6 +1,7 @@
 /**
  * Tests `wherry undelete` for workloads with several volumes. The volumes of one workload form a group, which is
- * undeleted as a whole. A group is "mixed" if its volumes have data from different times.
+ * undeleted as a whole. A group is "mixed" if its volumes have data from different times. Deleted data stays in the
+ * trash until it expires, unless its entry has a `keptBecause` reason.
  */
 
 import { expect, setDefaultTimeout, test } from "bun:test";

@@ -1,6 +1,7 @@
 /**
  * Starts the simulated cluster for the access matrix, a test that sends every API request with every identity. The
- * cluster has two servers, a witness, an agent and a removed agent, and runs a small app in each test namespace.
+ * cluster has two servers, a witness (a member that only votes), an agent (a worker node) and a removed agent. It runs
+ * a small app in each test namespace.
  */
 import { type JoiningMember, MemberGrant } from "../../../api/cluster_service.ts";
 import { sleep } from "../../../env/clock.ts";
@@ -141,8 +142,8 @@ async function joinWitness(sim: Simulation, server: SimulatedNode, token: string
 }
 
 /**
- * Signs in to the console as the administrator, and returns the cookie without the session key. The browser would also
- * send this cookie to any other application at the server's address.
+ * Signs in to the web console as the administrator, and returns only the session cookie, without the session key that
+ * the page also holds. This models a leaked cookie: browsers send it to every application at the server's address.
  */
 async function consoleCookie(server: SimulatedNode): Promise<Credential> {
   const origin = `https://${server.address}:6443`;
@@ -153,7 +154,9 @@ async function consoleCookie(server: SimulatedNode): Promise<Credential> {
   return { headers: { cookie: cookie.join("; "), "x-wherry-console": "1" } };
 }
 
-/** Creates an app with one object of each kind that a node may access only if the object is related to that node. */
+/**
+ * Creates a test app. It has one object of each kind for which a node's access is limited to that node's own objects.
+ */
 async function createApp(admin: AdminApi, { namespace, node }: typeof ownLocation): Promise<void> {
   const metadata = { name: appName };
   const create = (api: string, plural: string, object: object) =>

@@ -29,6 +29,7 @@ test("the responses match docs/internals/access-matrix.md: run bun scripts/acces
 });
 
 test("every authorized write of an agent reaches admission (if this fails, give the probe a valid object)", () => {
+  // The page puts "?" after a verb if the request failed before admission.
   expect(matrixPage(matrix).match(/^.*(create|update|patch|delete|deletecollection|upgrade)\?.*$/gm)).toBeNull();
 });
 
@@ -54,7 +55,7 @@ test("a route accepts only the callers that the route registry lists", () => {
   const unexpected = matrix.routes.flatMap(({ route, request, outcomes }) =>
     [...outcomes]
       .filter(([identity, outcome]) => !isDenied(outcome) && !callers[route.callers].includes(identity))
-      // Ignore the administrator's 404s, because the agents' routes do not exist for other clients.
+      // Ignore the administrator's 404s, because agent-only routes reject other clients with 404 instead of 403.
       .filter(([identity, { status }]) => !(identity === "admin" && status === 404))
       .map(([identity, { status }]) => `${identity}: ${request.method} ${request.path} returned ${status}`),
   );
@@ -70,7 +71,8 @@ test("no response shows a user anything from another namespace", () => {
 
 test("no request causes an internal error", () => {
   const failed = [...matrix.routes, ...matrix.resources].filter(({ outcomes }) =>
-    // Ignore the administrator, whose request for a backup key fails because the simulator cannot generate one.
+    // Ignore the administrator. Its request for a backup key returns 500 only because the simulator cannot generate
+    // such a key.
     [...outcomes].some(([identity, { status }]) => status === 500 && identity !== "admin"),
   );
   expect(failed).toEqual([]);

@@ -19,7 +19,10 @@ export interface AccessMatrix {
   readonly identities: readonly string[];
   readonly routes: readonly (RouteProbe & { readonly outcomes: Outcomes })[];
   readonly resources: readonly (ResourceProbe & { readonly outcomes: Outcomes })[];
-  /** Whether the servers accept each change that a witness reports about itself on the peer port. */
+  /**
+   * A witness (a member that only votes) tries to change its own member details, such as its name. This lists each
+   * change, and whether the servers accepted it.
+   */
   readonly witness: readonly (readonly [change: string, isAccepted: boolean])[];
   /** Requests that were served although the route registry does not list their method. */
   readonly unlisted: readonly string[];
@@ -27,6 +30,7 @@ export interface AccessMatrix {
 
 type Probe = Pick<RouteProbe, "request" | "setup">;
 
+/** The identities whose permissions are tied to one namespace or node. */
 const scopedIdentities = ["view", "edit", "agent"];
 
 export const isDenied = ({ status }: Pick<Outcome, "status">) => status === 401 || status === 403;
@@ -54,7 +58,8 @@ async function measure(cluster: AccessCluster): Promise<AccessMatrix> {
   };
   const resources = [];
   for (const probe of await resourceProbes(cluster)) {
-    // An identity that is not tied to a namespace or node gets the same result in every scope, so test it in only one.
+    // Only `scopedIdentities` are tested in every scope. The remaining identities get the same result everywhere, so
+    // the scope "other" is enough.
     const isSkipped = (name: string) =>
       name === "admin" || (probe.scope !== "other" && !scopedIdentities.includes(name));
     resources.push({ ...probe, outcomes: await outcomesOf({ request: await probe.request() }, isSkipped) });
@@ -69,7 +74,8 @@ async function measure(cluster: AccessCluster): Promise<AccessMatrix> {
 }
 
 function outcomeOf(response: ApiResponse, request: ApiRequest): Outcome {
-  // An agent's upgrade gets 400 unless it opens the tunnel, so count that as denied.
+  // An agent may use an HTTP upgrade only to open its tunnel to the server. Any other upgrade gets 400, so count that
+  // as denied.
   if (response.status === 400 && response.text.includes("an agent can upgrade"))
     return { status: 403, leaksOtherNamespace: false };
   // A deploy reports a denied API request in the body of a successful response.

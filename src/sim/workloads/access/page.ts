@@ -66,6 +66,7 @@ function resourceCell(probes: AccessMatrix["resources"], identity: string): stri
       if (outcome === undefined || isDenied(outcome)) return [];
       const isWrite = !["get", "list", "watch"].includes(verb);
       const reachedAdmission = outcome.status < 400 || outcome.status === 409;
+      // "?" marks an inconclusive result: the write was authorized, but failed before admission could check it.
       return [identity === "agent" && isWrite && !reachedAdmission ? `${verb}?` : verb];
     });
     const verbs = served.map(({ verb }) => verb);
@@ -87,6 +88,7 @@ function resourceSection({ resources, identities }: AccessMatrix): string {
     identities.filter((identity) => identity !== "admin"),
     summaryOf,
   );
+  // An identity without a summary has some access, so it gets a column in the table.
   const columns = summaries.find(([text]) => text === "")?.[1] ?? [];
   const byResource = groupByText(resources, ({ resource }) => resource);
   const rows = groupByText(byResource, ([, probes]) => columns.map((name) => resourceCell(probes, name)).join(" | "));

@@ -5,7 +5,13 @@
 import { type ApiRequest, isSuccess } from "../../api_requests.ts";
 import { type AccessCluster, appName, otherLocation, ownLocation, signerName } from "./cluster.ts";
 
-/** What a request targets: the test identity's own namespace or node, another one, kube-system, or all namespaces. */
+/**
+ * The target of a request:
+ * - "own": the test identity's namespace or node.
+ * - "other": a different namespace or node.
+ * - "system": kube-system.
+ * - "all": all namespaces.
+ */
 export const scopes = ["own", "other", "system", "all"] as const;
 export type Scope = (typeof scopes)[number];
 
@@ -140,7 +146,7 @@ function requiredFields(kind: string, base: string, namespace: string | undefine
   }
 }
 
-/** Returns the PodCertificateRequest spec that the node of this namespace's pod would send. */
+/** Returns the PodCertificateRequest spec that a kubelet would send for the test pod in `namespace`. */
 async function podCertificateSpec(admin: AccessCluster["admin"], namespace: string | undefined): Promise<object> {
   const uidOf = async (path: string) => (await admin.json<StoredObject>("GET", `/api/v1/${path}`)).metadata.uid;
   const nodeName = namespace === ownLocation.namespace ? ownLocation.node : otherLocation.node;
@@ -200,7 +206,8 @@ async function requestOf(
         const spec = subresource === "token" ? { spec: { boundObjectRef } } : {};
         return { method: "POST", path: path + dryRun, body: { metadata: { name }, ...spec } };
       }
-      // If the object exists, the response is 409, which also shows that admission has passed.
+      // Copy the existing object, if there is one. The create then fails with 409, but that still proves that the
+      // request passed admission.
       const stored = await read(object);
       const body = {
         ...stored,

@@ -16,7 +16,10 @@ export interface RouteProbe {
   /** Distinguishes several requests for one route. */
   readonly variant: string;
   readonly request: ApiRequest;
-  /** Requests that the administrator sends first, so that every identity starts from the same state. They may fail. */
+  /**
+   * Setup requests, which the administrator sends so that every identity starts from the same state. Their failures are
+   * ignored.
+   */
   readonly setup?: readonly ApiRequest[] | undefined;
 }
 
@@ -33,7 +36,8 @@ const removeNewNode = [`/wherry/v1/members/${newNode}`, `/api/v1/nodes/${newNode
 function projectSetupRequests(namespace: string, isStopped: boolean): ApiRequest[] {
   const path = `/apis/apps/v1/namespaces/${namespace}/deployments`;
   const labels = { [composeProjectLabel]: "project" };
-  // Make a running project's pod unschedulable, because a pod that was never scheduled stops at once.
+  // Keep the pod unschedulable unless the project is stopped. An unscheduled pod is deleted at once, so the stop and
+  // remove routes do not have to wait.
   const nodeSelector = isStopped ? {} : { absent: "true" };
   const containers = [{ name: "main", image: "nginx:1" }];
   const template = { metadata: { labels }, spec: { containers, nodeSelector, terminationGracePeriodSeconds: 0 } };
@@ -65,8 +69,8 @@ const perNamespace = (variant: (namespace: string) => Variants[string]): Variant
 });
 
 /**
- * Returns the requests to send to a route. Some routes reject an empty request before authorization, so they get valid
- * ones.
+ * Returns the requests to send to a route, by variant name ("" if there is only one). The default request is empty.
+ * Routes that validate before they authorize get a valid request instead.
  */
 function variantsOf({ server }: AccessCluster, { method, path, listener }: Route): Variants {
   const name = listener === "api" ? path.replace("/wherry/v1/", "") : "";
@@ -100,6 +104,7 @@ function variantsOf({ server }: AccessCluster, { method, path, listener }: Route
     case "image":
       return { own: { query: "name=nginx:1" }, other: { query: "name=nginx:2" } };
     case "timeseries":
+    // "course" is the old name of the timeseries route.
     case "course":
       return perNamespace((namespace) => ({ query: `namespace=${namespace}` }));
     case "history":
@@ -163,8 +168,8 @@ function plainRequest({ server }: AccessCluster, route: Route, method: string): 
 }
 
 /**
- * Returns a request for each registered path with each method that is not registered for it. The server must reject
- * them all.
+ * Returns requests that combine each registered path with the HTTP methods that it does not support. The server must
+ * reject all of them.
  */
 export function unlistedRequests(cluster: AccessCluster): ApiRequest[] {
   return [...Map.groupBy(routes, ({ listener, path }) => listener + path).values()].flatMap((routesOfPath) =>

@@ -33,8 +33,9 @@ export interface DeployCluster {
   nowMs(): number;
   sleep(ms: number): Promise<void>;
 
-  /** Writes these files, and deletes the others that an earlier call wrote. */
+  /** Writes these files to the working directory. Deletes any file from the previous call that is not in `files`. */
   checkOut(checkout: Checkout, files: Files): Promise<void>;
+  /** Runs the wherry CLI in the working directory, and kills it if it still runs after `killAfterMs`. */
   wherry(checkout: Checkout, argv: readonly string[], killAfterMs: number): Promise<CommandResult>;
   /** Sends JSON to the API as the administrator, and returns the response body. */
   post(path: string, body: object): Promise<string>;
@@ -48,7 +49,9 @@ export interface DeployCluster {
 
   /** Controls that only the simulator has. Absent on a real cluster. */
   readonly simulated?: {
-    /** Calls the listener at the instant when a container starts, with all running containers. */
+    /**
+     * Calls the listener whenever a container starts. The listener also gets all containers that run at that instant.
+     */
     onStart(listener: (started: Container, running: readonly Container[]) => void): void;
     /** The number of builds that have started. */
     buildCount(): number;
@@ -59,6 +62,7 @@ export interface DeployCluster {
 
 /** Runs Docker Compose on a copy of the project on the same host, so that Wherry's results can be compared with it. */
 export interface Reference {
+  /** The names and ports that the copy uses. */
   readonly site: Site;
   run(argv: readonly string[]): Promise<CommandResult>;
 }

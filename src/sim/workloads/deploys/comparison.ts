@@ -33,7 +33,7 @@ export class Comparison {
 
   /**
    * Checks that Wherry has every marker that Compose has. A marker is a file that the test writes to a volume to detect
-   * data loss. Wherry may keep more markers, such as the one in an image's volume after `down`.
+   * data loss. Extra markers in Wherry are allowed. For example, `down` in Wherry keeps the data of an image's VOLUME.
    */
   async compareMarkers(project: Project, isExcused: (path: string) => boolean): Promise<void> {
     for (const { name, path, ours, theirs } of await this.#dataPaths(project)) {
@@ -44,7 +44,7 @@ export class Comparison {
     }
   }
 
-  /** Copies Wherry's markers to the Compose project, so that a confirmed difference is not reported again. */
+  /** Copies Wherry's markers to the Compose project, so that both sides start the next command with the same data. */
   async copyMarkers(project: Project): Promise<void> {
     for (const { path, ours, theirs } of await this.#dataPaths(project)) {
       const file = `${path}/${markerFile}`;

@@ -12,11 +12,14 @@ import {
   type Volume,
 } from "./project.ts";
 
-/** Changes `project` and `service` in place. `choice` selects among the variants. */
+/**
+ * Changes `project` and `service` in place. `choice` is a random number that selects, for example, the mount to change.
+ */
 type Change = (project: Project, service: Service, choice: number) => unknown;
 
 const pick = <T>(items: readonly T[], choice: number): T | undefined => items[choice % items.length];
 
+/** Unlike a "volume", a "named-volume" sets a custom `name` in the Compose file. */
 export const storageKinds = ["volume", "named-volume", "bind", "anonymous"] as const;
 export type StorageKind = (typeof storageKinds)[number];
 
@@ -28,6 +31,7 @@ export function newSource(project: Project, kind: StorageKind = "volume"): Mount
   return { type: "volume", key };
 }
 
+/** `role` is a number that identifies the service across renames. */
 export function newService(role: number, name: string): Service {
   return { role, name, image: "plain:1", replicas: 1, mounts: {}, ports: [], usesPassword: false };
 }
@@ -62,13 +66,14 @@ function pickUnsharedVolume({ volumes }: Project, choice: number): [string, Volu
   );
 }
 
+/** Returns a change that starts a new release, whose migration job has this outcome. */
 const newReleaseChange =
   (outcome: NonNullable<Project["migration"]>["outcome"]): Change =>
   (project) => {
     project.migration = { release: ++project.serial, outcome };
   };
 
-/** Changes the source code of a built service. */
+/** Returns a change that edits the source code of a service with a `build` section. */
 const newCodeChange =
   (isBroken: boolean): Change =>
   (project, _, choice) => {
@@ -128,6 +133,7 @@ const changes = {
     const [, volume] = pickUnsharedVolume(project, choice) ?? [];
     if (volume !== undefined) volume.isExternal = true;
   },
+  /** Toggles whether the Compose file lists the image's VOLUME as a mount. Only the "store" images have a VOLUME. */
   "list-image-volume"({ services }) {
     const mounts = services.find(({ image }) => image.startsWith("store"))?.mounts ?? {};
     if (mounts[imageVolumePath]?.type === "anonymous") delete mounts[imageVolumePath];
@@ -197,6 +203,7 @@ export type EditName = keyof typeof changes;
 export interface Edit {
   readonly type: "edit";
   readonly change: EditName;
+  /** Selects the service to change, modulo the number of services. */
   readonly service: number;
   readonly choice: number;
 }

@@ -1,13 +1,14 @@
 /**
- * Tracks which versions of a Compose project the deploy tests may have left in the cluster, and what deploying a new
- * version could lose. A service's role identifies it across renames. An orphan is a service that still runs although it
- * was removed from the Compose file.
+ * Tracks the versions of a Compose project that a test has deployed, and predicts the risks of the next deploy, such as
+ * data loss. A service's `role` is a number that identifies it across renames. An orphan is a service that still runs
+ * although it was removed from the Compose file.
  */
 import { type EntryPoint, isOnNode } from "./plan.ts";
 import { dataOf, type Project, type Service, sharedKey } from "./project.ts";
 
 export interface Version {
   readonly project: Project;
+  /** How the version was deployed, such as with `compose up` or from Git. */
   readonly entry: EntryPoint;
 }
 
@@ -55,8 +56,8 @@ export class History {
   }
 
   /**
-   * Whether any deployed version of the Compose file let these two services, or two replicas of one, share the data at
-   * these paths.
+   * Whether two containers may share a volume or directory. Each argument has a service name and a mount path. Sharing
+   * is allowed if any deployed Compose file mounted the same data at both paths.
    */
   mayShare(one: { name: string; path: string }, other: { name: string; path: string }): boolean {
     const roleOf = (name: string) => this.#services.find(({ service }) => service.name === name)?.service.role;
@@ -113,6 +114,8 @@ function risksOfChange(old: ServiceVersion, next: Version, service: Service, pru
   const isRemovedFromFile = !next.project.services.some(({ name }) => name === old.service.name);
   const isOrphan = isRemovedFromFile && old.mayRun && !prunes;
   const changesPath = ([path, data]: [string, string]) => after.get(path) !== data;
+  // A deploy on the node mounts the directory itself. From another host, the storage depends on the directory's
+  // contents.
   const changesBacking = (data: string) => {
     const [oldBacking, newBacking] = [old, next].map(({ project, entry }) =>
       isOnNode(entry) ? "itself" : project.directories[data.replace("bind:", "")],
@@ -125,12 +128,14 @@ function risksOfChange(old: ServiceVersion, next: Version, service: Service, pru
   const mountPaths = (one: Service) => Object.keys(one.mounts);
   const risks = {
     "other data": isSame && [...before].some(changesPath),
-    // Wherry cannot track renames, so a new service with the same path may be the old one under another name.
+    // Wherry cannot track renames. If a new service has the same mount path as a removed service, Wherry may treat them
+    // as one service that was renamed.
     "a possible rename": isRemovedFromFile && [...before].some((mount) => after.has(mount[0]) && changesPath(mount)),
-    // A built image is named after its service, so the image does not show which built service was renamed.
+    // A built image is named after its service. Wherry therefore cannot compare images to tell a renamed service from a
+    // new service.
     "a possible rename of a built service":
       isRemovedFromFile && before.size > 0 && !isSame && [old.service, service].every(({ build }) => build),
-    // Wherry may not know whether an image has a VOLUME.
+    // Wherry may not know that the image has a VOLUME at this path, so it may warn that the new mount hides files.
     "a mount over the image's files":
       isSame && mountPaths(service).some((path) => before.has(path) && !mountPaths(old.service).includes(path)),
     "a removed mount": isSame && mountPaths(old.service).some((path) => !mountPaths(service).includes(path)),

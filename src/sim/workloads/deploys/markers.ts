@@ -18,6 +18,7 @@ interface Sighting {
   readonly data: string;
   /** Undefined if the path was read-only. */
   readonly marker: string | undefined;
+  /** Whether the path had the README file that the test puts in some bind-mounted directories. */
   readonly hasReadme: boolean;
   /** True if the Compose file lists the path, and false if it is only a VOLUME of the image. */
   readonly isListed: boolean;
@@ -71,14 +72,15 @@ export class Markers {
       ];
       const found = await readAll(replicas, `${path}/${markerFile}`);
       if (found.some((text) => accepted.includes(text))) continue;
-      // Report a loss only if the container still runs, because a real one may have stopped before the file was read.
+      // Report a loss only if the container still runs. On a real cluster, it may have stopped before the file was
+      // read.
       if ((await listContainers()).some(({ id }) => id === replicas[0]?.id))
         this.#reportLost(name, path, `${marker} of ${data}`, found);
     }
   }
 
   /**
-   * Checks the markers at every path, and then writes one to each path that has none. Call it after a successful
+   * Checks the existing markers, and then writes a marker to each path that has none. Call it after a successful
    * deploy.
    */
   async checkAndMark(project: Project, containers: readonly Container[], isExcused: (path: string) => boolean) {
@@ -88,8 +90,8 @@ export class Markers {
     for (const service of project.services)
       for (const [path, data] of dataOf(project, service))
         sightings.push(await this.#mark(service, replicasOf(containers, service.name), path, data));
-    // Keep the sightings of services that left the Compose file, because they may still run. Drop a path if the renamed
-    // service no longer mounts it.
+    // Keep the observations of services that left the Compose file, because they may still run. If a service was only
+    // renamed, keep just the paths that it still mounts.
     const isSuperseded = ({ name, role, path }: Sighting) =>
       project.services.some(
         (service) => service.name === name || (service.role === role && !dataOf(project, service).has(path)),

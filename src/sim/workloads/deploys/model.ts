@@ -1,5 +1,7 @@
 /**
- * Tracks the expected state of a Compose project during a randomized deploy test, and checks the cluster against it.
+ * Tracks the expected state of a Compose project during a randomized deploy test, and checks the cluster against it. A
+ * marker is a file that the test writes to a volume to detect data loss. A migration is a job that must succeed before
+ * its release starts. A service's role is a number that identifies it across renames.
  */
 import type { Container, DeployCluster } from "./cluster.ts";
 import { History, type Version } from "./history.ts";
@@ -31,19 +33,22 @@ export class Model {
   running: Version | undefined;
   /** The version that a command is deploying right now. */
   deploying: Project | undefined;
-  /** The migrations that a killed deploy may have created, so that they start during the next command. */
+  /**
+   * The release numbers of killed deploys. Their migration jobs may already exist, and may start during the next
+   * command.
+   */
   readonly interruptedMigrations = new Set<string>();
   readonly #startedMigrations = new Set<string>();
-  /** Another project, which the deploys must not affect. */
+  /** Another project, which the deploys must not affect. `ids` lists its containers. */
   neighbour: { readonly project: string; readonly ids: string; readonly marker: string } | undefined;
   /**
-   * The hazards (risks that Wherry asks the user to confirm) that were confirmed since the last successful deploy, with
-   * the messages that named them.
+   * A hazard is a risk that Wherry asks the user to confirm. This lists the hazards confirmed since the last successful
+   * deploy, each with the command's output.
    */
   #confirmedHazards: { readonly id: string; readonly output: string }[] = [];
   /**
-   * Whether the user has confirmed that two services may write to one volume. It is never reset, because a service that
-   * was removed from the Compose file keeps running as an orphan.
+   * Whether the user has confirmed that two services may write to one volume. It is never reset, because the second
+   * writer may keep running even after it is removed from the Compose file.
    */
   #hasConfirmedWriter = false;
   readonly #rolesWithPassword = new Set<string>();
@@ -73,6 +78,9 @@ export class Model {
     this.#hasConfirmedWriter ||= this.hasConfirmed("writer");
   }
 
+  /**
+   * Whether the user confirmed a hazard of this kind, such as "data". The hazard's ID or output must contain `subject`.
+   */
   hasConfirmed(kind: string, subject = ""): boolean {
     return this.#confirmedHazards.some(
       ({ id, output }) => id.startsWith(`${kind}:`) && `${id} ${output}`.includes(subject),
@@ -90,7 +98,7 @@ export class Model {
     return probeEndpoints(this.cluster, this.site, new Set(services.flatMap(({ route }) => route?.host ?? [])));
   }
 
-  /** Polls `problem`, and reports a violation if it is still there after the cluster's settle time. */
+  /** Polls until `findProblem` returns undefined. Reports a violation if that takes longer than `cluster.settleMs`. */
   async eventually(name: ViolationName, problem: () => Promise<string | undefined>): Promise<void> {
     const deadlineMs = this.cluster.nowMs() + this.cluster.settleMs;
     for (let pauseMs = 50; !this.violations.isFatal; pauseMs = Math.min(2 * pauseMs, 1000)) {

@@ -18,6 +18,7 @@ import {
 /** The service behind each endpoint. Keys look like "port 1", "loopback port 1" and "route site0". */
 export type PublishedEndpoints = ReadonlyMap<string, string>;
 
+/** Omits routes that require a login. Wherry cannot enforce the login, so it must not publish them. */
 function publishedBy(services: readonly Service[]): PublishedEndpoints {
   return new Map(
     services.flatMap(({ name, ports, route }) => [

@@ -3,7 +3,10 @@ import { SeededRandom } from "../../random.ts";
 import { type Edit, type EditName, edited, newService, newSource, type StorageKind, storageKinds } from "./edits.ts";
 import { type Project, sharedKey } from "./project.ts";
 
-/** The ways to deploy a project. "route" is the HTTP route that the console uses. */
+/**
+ * The ways to deploy a project. "up" is `wherry compose up`, and "laptop-" commands run on a host other than the node.
+ * "route" is the HTTP API that the web console uses.
+ */
 export const entryPoints = ["up", "laptop-up", "apply", "laptop-apply", "route", "git"] as const;
 /** Projects with builds use `wherry deploy` instead of `apply`. */
 const buildEntryPoints: Partial<Record<EntryPoint, EntryPoint>> = { apply: "deploy", "laptop-apply": "laptop-deploy" };
@@ -26,8 +29,8 @@ export interface Setup {
   /** The services that the cluster builds. */
   readonly built?: "web" | "db" | "both";
   /**
-   * How a second project on the same cluster is deployed beforehand. With a "similar-" value, its name differs from the
-   * main project's name only in "_" versus "-".
+   * The command that deploys a second project before the test starts. With a "similar-" value, the two projects have
+   * nearly the same name, such as "my_shop" and "my-shop".
    */
   readonly neighbour: "none" | "up" | "apply" | "similar-up" | "similar-apply";
 }
@@ -38,7 +41,9 @@ export interface Deploy {
   readonly prunes: boolean;
   /** Whether the user confirms the risks ("hazards") that Wherry reports. If not, the user reverts the edits. */
   readonly confirms: boolean;
-  /** Interrupts the deploy after this time, by killing the command, or the server if the server does the work. */
+  /**
+   * Interrupts the deploy after this time by killing the CLI. For "route" and "git" deploys, kills the server instead.
+   */
   readonly killAfterMs?: number;
   /** Whether the user repeats an interrupted deploy. */
   readonly repeats?: boolean;
@@ -46,6 +51,7 @@ export interface Deploy {
 
 export interface Removal {
   readonly type: "down" | "delete";
+  /** Whether to pass `--volumes`, which also deletes the data. */
   readonly volumes: boolean;
   readonly confirms: boolean;
   /** Whether the next command follows at once, even if containers are still stopping. */
@@ -53,12 +59,13 @@ export interface Removal {
   readonly killAfterMs?: number;
 }
 
-/** Restores an earlier release, chosen by `choice`. */
+/** Restores an earlier release. `choice` is a random number that selects the release. */
 export interface Rollback extends Omit<Deploy, "type" | "entry"> {
   readonly type: "rollback";
   readonly choice: number;
 }
 
+/** "remove-source" makes the server stop deploying the project from Git. */
 export type Operation = Edit | Deploy | Rollback | Removal | { readonly type: "stop" | "restart" | "remove-source" };
 
 export interface Plan {

@@ -6,7 +6,7 @@ export type MountSource =
   | { readonly type: "anonymous" };
 
 export interface Port {
-  /** The offset of the published port from `Site.firstPort`. */
+  /** The offset of the published port from `ProjectSettings.firstPort`. */
   number: number;
   isLoopback: boolean;
 }
@@ -27,8 +27,12 @@ export interface Service {
   /** The mounts, by their path in the container. */
   mounts: Record<string, MountSource>;
   ports: Port[];
-  /** A Traefik route. Wherry cannot enforce a login, so it must not publish a route that has one. */
+  /**
+   * A route, declared with Traefik labels. `hasLogin` adds an authentication middleware. Wherry cannot enforce that
+   * middleware, so it must not publish such a route.
+   */
   route?: { readonly host: string; hasLogin: boolean } | undefined;
+  /** The value of LEVEL, an arbitrary environment variable that edits change. */
   level?: string | undefined;
   usesPassword: boolean;
 }
@@ -49,7 +53,10 @@ export interface Project {
   /** The bind-mounted directories that contain files. A "large" one is too big to copy from another host. */
   directories: Record<string, "small" | "large">;
   password: string | undefined;
-  /** A job that must complete before the service with role 0 starts. Both get the same release number. */
+  /**
+   * A job that must complete before the service with role 0 starts. The job and that service get `release` in their
+   * RELEASE variable.
+   */
   migration?: { readonly release: number; readonly outcome: "succeeds" | "slow" | "fails" } | undefined;
   /** A counter for generating unique names. */
   serial: number;

@@ -37,6 +37,7 @@ const hideHazards: Sabotage = (cluster) => {
 };
 
 const doNothing = editArguments(() => ["get", "namespaces"]);
+/** Each row has the expected violation, the edit between two deploys, and the fault to inject. */
 const faults: readonly [ViolationName, EditName | undefined, Sabotage][] = [
   ["marker-lost", "replace-mount", hideHazards],
   ["two-writers", "rename-service", hideHazards],

@@ -2,8 +2,9 @@
  * Runs a randomized deploy test (a plan of edits and commands) on a cluster, and checks the invariants after each
  * command.
  *
- * A hazard is a risk that Wherry asks the user to confirm. A source is a Git repository that the server deploys from.
- * The neighbour is another project on the cluster, which must not be affected.
+ * A hazard is a risk that Wherry asks the user to confirm. A source is a Git repository that the server deploys from. A
+ * marker is a file that the test writes to a volume to detect data loss. The neighbour is another project on the
+ * cluster, which must not be affected.
  */
 import { appliedReleases } from "../../../additions/deploy/releases/release.ts";
 import { describeFields, type SequenceResult } from "../sequences.ts";
@@ -50,7 +51,10 @@ export async function runSequence(
 /** The maximum number of confirmations for one command. Confirming one hazard may reveal another. */
 const maxConfirmations = 3;
 
-/** Names the services whose source code is the same. Empty if the projects differ in more than their source code. */
+/**
+ * Returns the names of the services whose source code is unchanged. Returns no names if anything other than source code
+ * has changed.
+ */
 function unchangedServices(before: Project, after: Project): string[] {
   const withoutCode = (project: Project) =>
     JSON.stringify(project, (key, value) => (key === "code" || key === "serial" ? undefined : value));
@@ -64,7 +68,9 @@ class Sequence {
   readonly #model: Model;
   readonly #neighbour: Plan["setup"]["neighbour"];
   readonly #composeComparison: Comparison | undefined;
-  /** True if the Git source took over existing objects, which it never prunes. */
+  /**
+   * True if the project already existed when the Git source was added. A source never prunes objects that it adopted.
+   */
   #sourceHasAdopted = false;
   /** The version behind each release number. It is tracked only if the plan has a rollback. */
   readonly #releases: Map<number, Version> | undefined;
@@ -77,8 +83,8 @@ class Sequence {
   }
 
   /**
-   * Whether the neighbour's name conflicts with the project's. If so, any command may be rejected, and the user
-   * confirms no hazards, because that would change the neighbour.
+   * Whether the neighbour's name conflicts with the project's. If so, any command may be rejected. The user then
+   * confirms no hazards, because a confirmed command would change the neighbour.
    */
   get #hasNameConflict(): boolean {
     return this.#neighbour.startsWith("similar");
@@ -141,7 +147,8 @@ class Sequence {
         model.running = undefined;
         if (repeats) continue;
       }
-      // A deletion that the killed deploy began can finish between the next preview and its apply.
+      // Retry once if the preview is out of date. That happens if the killed deploy started a deletion, and the
+      // deletion finishes after the next deploy has previewed its changes.
       const isOutdated = wasKilled && outcome.output.includes("the preview is out of date");
       if (isOutdated && outdatedPreviews++ === 0) continue;
       if (outcome.hazards.length === 0) return { ...outcome, wasKilled, allow };
@@ -167,8 +174,8 @@ class Sequence {
     const number = earlierReleases[choice % earlierReleases.length]?.number ?? 0;
     const version = this.#releases?.get(number);
     if (version === undefined) return;
-    // The model does not support paused sources, so remove the source. A commit then behaves like a deploy of the same
-    // files from the console (the "route" entry).
+    // A rollback would pause the Git source. The model does not support that, so remove the source first. A release
+    // that came from Git is then treated as if it came from the web console (the "route" entry point).
     await model.user.removeSource();
     model.project = { ...version.project, serial: model.project.serial };
     const entry = version.entry === "git" ? "route" : version.entry;
@@ -204,7 +211,7 @@ class Sequence {
     const rollBackHistory = history.checkpoint();
     history.noteAttempt(version);
     model.deploying = project;
-    // A source continues by itself after its server has restarted, so the user waits for the result.
+    // Always repeat an interrupted Git deploy, because the server resumes it after the restart anyway.
     const options = { ...operation, repeats: operation.repeats === true || entry === "git" };
     const outcome = await this.#attempt(options, (attempt) =>
       restoredRelease === undefined
@@ -236,8 +243,7 @@ class Sequence {
       if (replaced.length > 0) violations.report("needless-restart", idsOf(replaced));
       return;
     }
-    // After an interrupted deploy, which may be partly applied, the user keeps the edited files unless they cannot
-    // work.
+    // An interrupted deploy may be partly applied, so the user keeps the edits, unless they have defects.
     const keepsEdits = outcome.status === "killed" && defects.length === 0;
     if (keepsEdits) model.accepted = project;
     model.project = { ...model.accepted, serial: project.serial };
@@ -250,8 +256,8 @@ class Sequence {
   }
 
   /**
-   * Returns the project's defects: problems that would also make Docker Compose fail, or wait for longer than Wherry
-   * does.
+   * Returns the project's defects: reasons why a deploy is expected to fail. "fails" is a failing migration job, and
+   * "slow" is a migration job that outlasts Wherry's timeout.
    */
   #defectsOf(project: Project): string[] {
     const { markers } = this.#model;
@@ -266,7 +272,10 @@ class Sequence {
     ];
   }
 
-  /** `idsBefore` is undefined if containers were still starting or stopping before the deploy. */
+  /**
+   * Checks that a failed build changed no container and is listed as a release. `idsBefore` is undefined if containers
+   * were still starting or stopping before the deploy.
+   */
   async #checkFailedBuild(idsBefore: string | undefined): Promise<void> {
     const model = this.#model;
     const ids = idsOf(await model.containers());
@@ -288,7 +297,7 @@ class Sequence {
     }
     if (defects !== "fails") return;
     const services = [...project.services, ...model.history.orphansOf(project)];
-    // Ignore loopback ports, because they belong to the old pod, which keeps running until its dependency is met.
+    // Ignore loopback ports, because they belong to the old pod, which keeps running until the migration succeeds.
     const externallyPublishedPorts = async () =>
       new Map([...(await model.published())].filter(([key]) => !/^loopback/.test(key)));
     await model.eventually("still-published", async () =>
@@ -316,8 +325,8 @@ class Sequence {
     const isExpectedToWork = running !== undefined && running.entry !== "git" && !this.#hasNameConflict;
     const isExternal = (data: string) =>
       Object.values(project.volumes).some((volume) => volume.isExternal && data === `volume:${volume.firstKey}`);
-    // A bind mount survives `--volumes` only if it was always deployed on the node. From another host it becomes a
-    // volume.
+    // A bind mount survives `--volumes` only if it was always deployed on the node. A deploy from another host turns
+    // the bind mount into a volume.
     const wasOnNode = model.history.attempts.every(({ entry }) => isOnNode(entry));
     const survivesRemoval = (data: string) =>
       isExternal(data) || data === `volume:${sharedKey}` || (wasOnNode && data.startsWith("bind"));

@@ -28,11 +28,12 @@ export const simSite: Site = {
 
 export class SimCluster implements DeployCluster {
   readonly settleMs = 20_000;
+  /** Exposes the simulator-only controls of `DeployCluster`, which this class implements itself. */
   readonly simulated = this;
   readonly node: SimulatedNode;
-  /** How far the clock of a command is ahead of the server's. */
+  /** How far the CLI's clock is ahead of the server's. */
   clientClockOffsetMs = 0;
-  /** Responds to the requests that a command relays, such as those to the proxy of a pod. */
+  /** Handles the HTTP requests that the CLI forwards, such as requests to a pod's proxy subresource. */
   clientRelay: HttpRelay | undefined;
   readonly #sim: Simulation;
   readonly #laptop = new SimPodFiles();

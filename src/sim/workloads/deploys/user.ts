@@ -1,6 +1,7 @@
 /**
- * Simulates a user who deploys and removes a Compose project through the command line, the console's HTTP route or a
- * Git source. A hazard is a risk that stops a command until the user confirms it with `--allow ID`.
+ * Simulates a user who deploys and removes a Compose project through the command line, the web console's HTTP route or
+ * a Git source (a repository that the server deploys from). A hazard is a risk that stops a command until the user
+ * confirms it with `--allow ID`.
  */
 import { z } from "zod";
 import { parseReleases, type Release } from "../../../additions/deploy/releases/release.ts";
@@ -17,7 +18,7 @@ export interface Outcome {
   readonly output: string;
   /** The IDs of the hazards that stopped the command. */
   readonly hazards: readonly string[];
-  /** Whether the command was asked to remove services that left the Compose file, and supports that. */
+  /** Whether the command ran with pruning, which removes services that are no longer in the Compose file. */
   readonly prunes?: boolean;
 }
 
@@ -27,7 +28,7 @@ export interface Attempt {
   readonly killAfterMs?: number | undefined;
 }
 
-/** The preview's response. Earlier releases send no digest and no hazards. */
+/** The response to a deploy preview. Older Wherry versions send no digest and no hazards. */
 const PreviewResponse = z.object({
   problem: z.string().optional(),
   message: z.string().optional(),
@@ -91,7 +92,7 @@ export class User {
     return namespace === undefined ? outcome : this.run(project, [...argv, "-n", namespace], attempt);
   }
 
-  /** Runs the release's Jobs too, so that the result can be checked like that of a deploy. */
+  /** Rolls back to this release. Also runs the release's Jobs, so that the same checks apply as after a deploy. */
   async rollBack(number: number, prunes: boolean, { allow, killAfterMs }: Attempt): Promise<Outcome> {
     const flags = ["--run-jobs", "--timeout", "0", ...(prunes ? ["--remove-orphans"] : []), ...allowFlags(allow)];
     return { ...(await this.#wherry(["rollback", this.#site.project, String(number), ...flags], killAfterMs)), prunes };
@@ -167,7 +168,7 @@ export class User {
     const requestPreview = async () =>
       PreviewResponse.parse(JSON.parse(await this.#cluster.post(`${deployPath}/preview`, request())));
     let { preview, problem, message } = await requestPreview();
-    // Retry without `prune`, because earlier releases reject that field.
+    // Retry without `prune`, because older Wherry versions reject that field.
     if (prunes && message?.includes("prune")) {
       prunes = false;
       ({ preview, problem, message } = await requestPreview());

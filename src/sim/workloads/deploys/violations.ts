@@ -2,7 +2,8 @@
  * The invariants of the randomized deploy tests. Scripts and tests depend on these names.
  *
  * A marker is a file that the test writes to a volume to detect data loss. A hazard is a risk that Wherry asks the user
- * to confirm. An orphan is a service that still runs although it was removed from the Compose file.
+ * to confirm. "The file" is the Compose file. A Git source is a repository that the server deploys from. An orphan is a
+ * service that still runs although it was removed from the Compose file.
  */
 import { ViolationList } from "../sequences.ts";
 
@@ -33,8 +34,8 @@ export const invariants = {
 export type ViolationName = keyof typeof invariants;
 
 /**
- * Collects violations. The ones listed in the constructor do not stop the test, because the test's expected state still
- * matches the cluster after them.
+ * Collects violations. The test continues after the violations listed in the constructor, because they leave the test's
+ * model of the cluster valid.
  */
 export class Violations extends ViolationList<ViolationName> {
   constructor() {

@@ -15,7 +15,7 @@ import { WatchChecker } from "../node/watch_checker.ts";
 import { ledgerNamespace } from "./ledger.ts";
 import { workloadLabel } from "./objects.ts";
 
-/** How far one kind's watch may lag behind another's. */
+/** How far the watch of one resource kind, such as Deployments, may lag behind the watch of another kind. */
 const maxWatchLagMs = 2000;
 /** How long a controller may take to notice that a pod became unready. */
 const cacheLagMs = 10_000;
@@ -50,7 +50,7 @@ export class FleetChecker {
   #terminated: { readonly workload: string; readonly atMs: number; readonly isEvicted: boolean }[] = [];
   /** When each Job index succeeded, by "uid/index". */
   readonly #succeededAtMs = new Map<string, number>();
-  /** The UIDs of pods that users have tried to evict. Each disruption budget allows one unavailable pod. */
+  /** The UIDs of pods that users have tried to evict. */
   readonly evictedUids = new Set<string>();
   #violation: Violation | undefined;
 
@@ -65,6 +65,7 @@ export class FleetChecker {
     ];
     for (const node of nodes)
       node.engine.listen((event) => {
+        // "cut" means that Docker's event stream broke.
         if (event !== "cut" && event.type === "started") this.#onContainerStarted(node, event.podUid);
       });
   }
@@ -94,8 +95,8 @@ export class FleetChecker {
 
   #checkForConflicts(node: SimulatedNode, config: ContainerConfig): void {
     const { name, uid } = config.pod;
-    // Skip the replicated-volume workload (ledger.ts), because a failover starts its pod while the old one is frozen.
-    // It has its own checks.
+    // Skip the replicated-volume workload, which ledger.ts checks. Its pod may exist twice, because a failover starts
+    // the new pod while the old pod is still frozen.
     if (config.pod.namespace === ledgerNamespace) return;
     const volumes = volumesOf(config);
     for (const otherNode of this.#nodes)
@@ -134,8 +135,8 @@ export class FleetChecker {
   }
 
   /**
-   * Records a workload's availability bound. Bounds from before the last steady state are kept a little longer, because
-   * one kind's watch may lag behind another's.
+   * Records a workload's availability bound. Once the workload is steady, its older bounds are dropped. They are
+   * dropped after a delay, because the pod watch may lag behind the workload's watch.
    */
   #recordBound(
     type: string,
@@ -163,7 +164,10 @@ export class FleetChecker {
     if (isPodReady(before) && !isPodTerminal(before) && !isInvoluntary) this.#checkTermination(pod);
   }
 
-  /** Checks that enough other pods are ready, or were until just now, when a ready pod is terminated. */
+  /**
+   * Checks that enough other pods are available when a ready pod is terminated. A pod that became unready within
+   * `cacheLagMs` still counts as available.
+   */
   #checkTermination({ metadata }: Observed<Pod>): void {
     const workload = metadata.labels?.[workloadLabel] ?? "";
     const isEvicted = this.evictedUids.has(metadata.uid);
@@ -184,6 +188,7 @@ export class FleetChecker {
     this.#clock.schedule(maxWatchLagMs, () => {
       const bounds = this.#bounds.get(workload) ?? [];
       if (bounds.length === 0) return;
+      // For an eviction, the limit is the disruption budget, which always allows one unavailable pod.
       const requiredCount = Math.min(
         ...bounds.map(({ desiredCount, maxUnavailable }) => desiredCount - (isEvicted ? 1 : maxUnavailable)),
       );

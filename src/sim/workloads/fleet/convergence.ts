@@ -66,7 +66,7 @@ export async function fleetDifferences(nodes: readonly SimulatedNode[], apiNode:
   for (const pod of pods)
     reportUnless(`pod ${pod.metadata.name} of ${pod.spec.nodeName}`, pod.status, isPodReady(pod) || isPodTerminal(pod));
 
-  // Each running container must belong to a pod that the API has on that node.
+  // Each running container must belong to a pod that is scheduled to that node.
   const runningPodUids = new Set<string>();
   for (const { name, engine } of nodes)
     for (const { config, state } of engine.containers.values()) {

@@ -41,6 +41,7 @@ export class FleetFaults {
           if (fault === "power lost") {
             node.cutPower();
             node.engine.restart();
+            // The guard is the process that freezes pods on replicated volumes if their node loses its lease.
             node.guard.reboot();
           } else node.kill();
           await sleep(clock, durationMs);

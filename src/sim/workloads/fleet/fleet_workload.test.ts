@@ -27,6 +27,7 @@ for (let seed = 1; seed <= 3; seed++)
   });
 
 test("the servers of a finished simulation are garbage-collected", async () => {
+  // Each server references its simulation's clock, so a collected clock shows that the servers were collected too.
   const clocks: WeakRef<object>[] = [];
   for (const seed of [1, 2, 3, 4])
     await simulate(seed, async (sim) => {

@@ -59,6 +59,7 @@ export async function runFleetWorkload(sim: Simulation, options: FleetWorkloadOp
     workloadSpecsOf(random, at, at >= workloads - small),
   ).flat();
   const user = new FleetUser(sim, nodes, checker, options.forceDeletesPods ?? false);
+  // An additional workload, which writes to a replicated volume and checks for data loss.
   const ledger = new Ledger(sim, nodes, first);
   const stopController = new AbortController();
   sim.signal.addEventListener("abort", () => stopController.abort());
@@ -90,6 +91,7 @@ export async function runFleetWorkload(sim: Simulation, options: FleetWorkloadOp
     }
     return neverSettle();
   };
+  // The background tasks never resolve, so they can win the race below only by throwing.
   const background = [
     check(),
     ledger.run(stopController.signal).then(neverSettle),

@@ -1,9 +1,13 @@
 /**
  * The "ledger" test workload: a StatefulSet on a replicated volume, whose pod appends timestamps to a file.
  *
- * The holder is the node with the volume's primary copy, and each promotion of another copy starts a new epoch. The
- * ledger checks that each epoch has one holder, that there is at most one writer, that only a failover drops entries,
- * and that dropped entries can still be recovered.
+ * The holder is the node with the volume's primary copy. Promoting another copy starts a new epoch. A switchover is a
+ * planned promotion, and a failover is a promotion after the holder fails. A node's pool stores its copies.
+ *
+ * The workload checks that:
+ * - Each epoch has one holder, and there is at most one writer.
+ * - Only a failover drops entries.
+ * - Dropped entries can still be recovered.
  */
 
 import { snapshotPrefixes } from "../../../additions/volumes/pool/pool.ts";
@@ -22,7 +26,7 @@ import { WatchChecker } from "../node/watch_checker.ts";
 export const ledgerNamespace = "ledger";
 const fileName = "ledger";
 const tickMs = 500;
-/** The most that a failover may lose: the default `maxLoss` plus one lease period. */
+/** A failover may lose this many milliseconds of writes: the StorageClass's default `maxLoss` plus one lease period. */
 const maxLostMs = 75_000;
 const convergeLimitMs = 15 * 60_000;
 
@@ -40,8 +44,8 @@ export class Ledger {
    */
   isManual = false;
   /**
-   * One entry for each time that the ledger resumed from an older copy. It has the previous contents, and how many
-   * milliseconds of writes were lost.
+   * The data losses so far. `text` is the file's contents before the loss, and `lostMs` is the duration of the lost
+   * writes.
    */
   readonly losses: { readonly text: string; readonly lostMs: number }[] = [];
   /** The file's contents after the latest write. Each entry is the time at which it was written. */
@@ -52,6 +56,7 @@ export class Ledger {
   readonly #sim: Simulation;
   readonly #nodes: readonly SimulatedNode[];
   readonly #apiNode: SimulatedNode;
+  /** The epochs that did not start with a switchover, and so are allowed to lose entries. */
   readonly #lossyEpochs = new Set<number>();
 
   constructor(sim: Simulation, nodes: readonly SimulatedNode[], apiNode: SimulatedNode) {
@@ -181,6 +186,7 @@ export class Ledger {
       const keptSnapshots = (await pool.snapshots(this.volume)).filter(({ name }) =>
         name.startsWith(snapshotPrefixes.kept),
       );
+      // The name `undefined` reads the live data instead of a snapshot.
       for (const name of [undefined, ...keptSnapshots.map((snapshot) => snapshot.name)])
         texts.push(pool.read(this.volume, name)?.[fileName] ?? "");
     }

@@ -40,8 +40,8 @@ const kinds = [
 ] as const;
 
 /**
- * Returns the workload with this number, sometimes with a PodDisruptionBudget. A small workload starts with one pod,
- * and the others with up to three.
+ * Generates a workload, and sometimes a PodDisruptionBudget for it. `index` determines its kind and name. A small
+ * workload starts with one pod, and the others with up to three.
  */
 export function workloadSpecsOf(random: SeededRandom, number: number, isSmall: boolean): WorkloadSpec[] {
   const kindInCycle = kinds[number % kinds.length] ?? "Deployment";

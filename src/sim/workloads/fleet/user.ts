@@ -9,8 +9,8 @@ import type { FleetChecker } from "./checker.ts";
 import { namespace, type WorkloadSpec } from "./objects.ts";
 
 /**
- * A simulated user who creates all workloads in the first third of the run, and then changes them and evicts pods that
- * have a disruption budget. Each request goes to a random server.
+ * A simulated user who creates all workloads in the first third of the run. After that, the user changes workloads and
+ * evicts pods. Only pods with a disruption budget are evicted. Each request goes to a random server.
  */
 export class FleetUser {
   changes = 0;
@@ -32,8 +32,8 @@ export class FleetUser {
   }
 
   /**
-   * Runs until `untilMs`. `steps` is the approximate number of changes and evictions. They start on time even if the
-   * creates are slow.
+   * Runs until `untilMs`. `steps` is the approximate number of changes and evictions. They begin after a third of the
+   * time, even if some workloads are not created yet.
    */
   async run(workloadSpecs: readonly WorkloadSpec[], steps: number, untilMs: number): Promise<void> {
     const thirdMs = (untilMs - this.#sim.clock.monotonicMs()) / 3;

@@ -62,7 +62,7 @@ export class WorkloadClient {
     }
   }
 
-  /** Reads and checks every key. Call it when no request is in flight. */
+  /** Reads each of this client's objects and checks it against the model. Call it when no request is in flight. */
   async verify(): Promise<void> {
     for (const name of names) {
       await this.#read(configMapKind, `${this.#id}-${name}`, true);

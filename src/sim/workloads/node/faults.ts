@@ -14,8 +14,8 @@ interface Fault {
 }
 
 /**
- * Injects random faults into the host, and then clears them. At most one process or disk fault and one environment
- * fault are active at a time.
+ * Injects random faults into the host, and then clears them. There are two groups: faults of the server's process or
+ * disk, and faults of its environment (Docker, network, proxy and clock). Each group has at most one active fault.
  */
 export class Faults {
   readonly #sim: Simulation;

@@ -22,7 +22,7 @@ export function outcomeOf(error: unknown): Outcome {
 
 /**
  * Tracks the writes that were acknowledged to the simulated API clients. Each key has one writer, which waits for each
- * response. A key therefore has its last acknowledged value, or that of a later request that got no response.
+ * response. A read must therefore return the last acknowledged write, or a later write whose outcome is unknown.
  */
 export class Model {
   readonly #statesByKey = new Map<string, KeyState>();
@@ -62,7 +62,7 @@ export class Model {
     this.#statesByKey.set(key, { possibleMarks: [...new Set([...possibleMarks, mark])], version });
   }
 
-  /** Checks that a read returned one of the possible values, which then becomes the only one. */
+  /** Checks that a read returned one of the key's possible values, and then rules out the other values. */
   checkRead(key: string, mark: Mark, version: string | undefined): void {
     const { possibleMarks, version: writtenVersion } = this.#stateOf(key);
     if (!possibleMarks.includes(mark)) {

@@ -8,7 +8,7 @@ import { Violation } from "../../violation.ts";
 import type { Model } from "./model.ts";
 import { WatchChecker } from "./watch_checker.ts";
 
-/** How far one kind's watch may lag behind another's. */
+/** How far the watch of one resource kind, such as Deployments, may lag behind the watch of another kind. */
 const maxWatchLagMs = 500;
 
 /** Checks that no Deployment has more pods than its strategy allows, and that no container runs twice. */
@@ -24,8 +24,8 @@ export class PodChecker {
     { readonly name: string; readonly deployment: string; readonly replicas: number }
   >();
   /**
-   * The pod limits of each Deployment and ReplicaSet, by UID. The list has the limit of every spec since the last
-   * finished rollout.
+   * The maximum pod counts of each Deployment and ReplicaSet, by UID. Each list covers all specs since the object was
+   * last steady, which means that no rollout or scaling was in progress.
    */
   readonly #limits = new Map<string, { readonly atMs: number; readonly max: number; readonly isSteady: boolean }[]>();
   #violation: Violation | undefined;
@@ -39,6 +39,7 @@ export class PodChecker {
       new WatchChecker(podKind, node, model, clock, (type, object) => this.#onPod(type, object)),
     ];
     node.engine.listen((event) => {
+      // "cut" means that Docker's event stream broke.
       if (event !== "cut" && event.type === "started") this.#checkNoDuplicateContainers();
     });
   }
@@ -72,7 +73,7 @@ export class PodChecker {
     if (type === "DELETED") this.#replicaSets.delete(metadata.uid);
     else this.#replicaSets.set(metadata.uid, { name: metadata.name, deployment: owner.uid, replicas });
     if (type === "DELETED" || replicas <= previousReplicas) return;
-    // Kubernetes counts the ReplicaSets' desired sizes, so a pod that is about to be deleted does not block a new one.
+    // Add up the ReplicaSets' desired sizes instead of counting pods, because that is how Kubernetes applies maxSurge.
     let desiredPods = 0;
     for (const { deployment, replicas: size } of this.#replicaSets.values())
       if (deployment === owner.uid) desiredPods += size;
@@ -99,8 +100,8 @@ export class PodChecker {
   }
 
   /**
-   * Records a pod limit. Older limits are kept a little longer, because after a restart one kind's watch may catch up
-   * before another's.
+   * Records a maximum pod count. Once the object is steady, its older limits are dropped. They are dropped after a
+   * delay, because the watches catch up at different speeds after a restart.
    */
   #recordLimit(uid: string, max: number, isSteady: boolean): void {
     const atMs = this.#clock.monotonicMs();

@@ -13,8 +13,8 @@ export type WatchEventHandler<T extends KubeObject> = (
 ) => void;
 
 /**
- * Watches one kind, resuming from the last version after every crash, and checks the watch guarantees: versions
- * increase, and no event is repeated or missing (a modified object existed before, and an added one did not).
+ * Watches one kind, and resumes from the last resourceVersion after every server crash. Checks that versions increase
+ * and that no event is repeated or missing. For example, a MODIFIED event must be for a known object.
  */
 export class WatchChecker<T extends KubeObject> {
   readonly #kind: Kind<T>;
@@ -27,7 +27,7 @@ export class WatchChecker<T extends KubeObject> {
   readonly versionsByName = new Map<string, string>();
   /** The versions of all events since the last list. */
   readonly versions = new Set<string>();
-  /** The version of the last list. Every later event has been seen. */
+  /** The resourceVersion of the last list. The watch must deliver every event after it. */
   lastListVersion = 0n;
 
   constructor(

@@ -25,10 +25,12 @@ export interface WorkloadOptions {
 }
 
 export interface WorkloadReport {
+  /** `acknowledged`, `refused` and `unknown` count the writes by outcome. */
   readonly acknowledged: number;
   readonly refused: number;
   readonly unknown: number;
   readonly reads: number;
+  /** How often the server process was started. */
   readonly starts: number;
   readonly faults: Readonly<Record<string, number>>;
   /** The time from the end of the faults until convergence. */
@@ -122,7 +124,7 @@ export async function runWorkload(sim: Simulation, { minutes, prepare }: Workloa
 }
 
 async function converge(node: SimulatedNode, isLate: () => boolean, { clock }: Simulation): Promise<void> {
-  // Each check lists five kinds, so the interval grows while a container backs off for minutes.
+  // Poll less and less often, because each check lists five kinds and a container's back-off can last for minutes.
   for (let intervalMs = 250; ; intervalMs = Math.min(intervalMs + 50, 5000)) {
     let differences: string[];
     try {

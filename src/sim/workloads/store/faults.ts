@@ -20,13 +20,13 @@ interface Fault {
   readonly durationMs: readonly [from: number, to: number];
 }
 
-/** Prevents faults from which no store could recover in its current state. */
+/** Conditions that rule out a fault when even a correct store could not recover from it. */
 export interface FaultLimits {
-  /** Whether bit rot may be injected. It is safe only if the other members have all data that one member could lose. */
+  /** Whether bit rot may be injected. It is safe only if the other members can restore the corrupted member's data. */
   readonly mayInjectBitRot: () => boolean;
   /**
-   * True if a member may change its address, which requires that all members know each other's addresses. Members that
-   * moved at the same time could not find each other.
+   * True if a member may change its address, which requires that all members know each other's addresses. Otherwise two
+   * members could both get new addresses and never find each other.
    */
   readonly mayChangeAddress: () => boolean;
 }
@@ -71,7 +71,7 @@ export class StoreFaults {
     await this.#restoreImage(await pendingImage, random);
   }
 
-  /** Captures a random member's disk at a random time, like a VM snapshot. */
+  /** Captures an image of a random member's disk at a random time, like a VM snapshot. */
   async #captureImage(untilMs: number, random: SeededRandom): Promise<DiskImage | undefined> {
     const { clock } = this.#sim;
     await sleep(clock, random.fraction() * Math.max(0, untilMs - clock.monotonicMs()));
@@ -82,8 +82,8 @@ export class StoreFaults {
   }
 
   /**
-   * Restores the disk snapshot, and checks that the leader does not accept the result as the same member, because it
-   * has forgotten entries that it acknowledged.
+   * Restores a member's disk from the image, so that the member loses entries that it has acknowledged. Checks that the
+   * member then rejoins with a new member ID.
    *
    * This waits until the cluster is otherwise healthy, because three members tolerate only one failure. Another member
    * may be stopped first, so that only one disk has the newest entries.
@@ -101,7 +101,7 @@ export class StoreFaults {
     this.counts.set(name, 1);
     const lagging = this.#cluster.hasWitness ? undefined : random.pick([undefined, ...this.#cluster.machines]);
     if (lagging !== undefined && lagging !== machine) await this.#stopForAWhile(lagging, random);
-    // The image may include writes that were in flight when it was taken.
+    // Allow a margin of `maxInFlight` entries, because the image may include writes that were not applied yet.
     const imageLacksEntries = machine.isUp && machine.store.status().appliedIndex > appliedIndex + maxInFlight;
     machine.kill();
     machine.disk.restoreFrom(image);
@@ -246,7 +246,8 @@ export class StoreFaults {
         durationMs: [1000, 20_000],
         begin: (random) => {
           const { clock } = this.#randomMember(random);
-          // Leases have a safety margin of a third of the election timeout.
+          // Drift by at most 10%. Read leases tolerate that, because their safety margin is a third of the election
+          // timeout.
           clock.rate = 0.9 + 0.2 * random.fraction();
           return undefined;
         },
@@ -331,8 +332,10 @@ export class StoreFaults {
   }
 
   /**
-   * Returns the fault that a witness exists for. One member goes down, and the witness votes in its place and then
-   * loses power. That member returns without the entries that it missed, just as the other data member goes down.
+   * Returns a fault that tests whether the witness prevents data loss:
+   * 1. Member A goes down. Member B keeps committing entries with the witness's vote.
+   * 2. The witness loses power, and B goes down.
+   * 3. A returns without B's new entries, so A must not be elected.
    */
   #alternatingOutageFault(): Fault {
     const { heldDown } = this;
@@ -369,7 +372,8 @@ export class StoreFaults {
     const { disk } = machine;
     if (!(machine instanceof StoreMachine)) {
       if (!(await disk.exists(witnessFilePath("/witness")))) return;
-      // Corrupt one copy of the witness record, which is repaired automatically, or both, which loses the record.
+      // The witness stores two copies of its record. Corrupt one or both. A single corrupt copy is repaired
+      // automatically, but with two the record is lost.
       const copies = random.chance(0.5) ? [0, secondCopyOffset] : [random.pick([0, secondCopyOffset])];
       for (const at of copies) disk.flipBit(witnessFilePath("/witness"), at + random.below(60), random.below(8));
       return;

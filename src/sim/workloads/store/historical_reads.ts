@@ -5,7 +5,7 @@ import { throwViolation } from "../../violation.ts";
 import { allKeysRange, textOf } from "./client.ts";
 import type { Change, History } from "./history.ts";
 
-/** A key as it was at some revision. */
+/** A key as it was at some revision. `create` and `mod` are its create and mod revisions, as in etcd. */
 interface PastKey {
   readonly key: string;
   readonly value: string;
@@ -15,8 +15,8 @@ interface PastKey {
 }
 
 /**
- * The store's history, built from the first watch event that any watcher received for each revision. All watchers are
- * compared with it at the end.
+ * The store's history, built from watch events. Several watchers report each revision, and the first report is kept. At
+ * the end of the test, each watcher's events are compared with this history.
  */
 export class KnownHistory {
   readonly #revisions: { readonly revision: number; readonly changes: readonly Change[] }[] = [];
@@ -25,7 +25,7 @@ export class KnownHistory {
     return this.#revisions;
   }
 
-  /** The newest revision up to which the history is complete. It is 1 if nothing is known. */
+  /** The newest revision up to which the history is complete. It starts at 1, the revision of an empty store. */
   get newestRevision(): number {
     return this.#revisions.length + 1;
   }
@@ -84,7 +84,7 @@ function lineOf({ key, value, create, mod, version }: PastKey): string {
 }
 
 /**
- * Throws Violation if a rejected read was for a revision that must be readable. `maxCompactRevision` is the highest
+ * Throws a Violation if the store was wrong to reject this read. `maxCompactRevision` is the highest
  * revision to which a compaction has been requested.
  */
 export function checkRejectedRead(error: unknown, request: RangeRequest, maxCompactRevision: number): void {

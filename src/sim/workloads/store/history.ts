@@ -57,12 +57,12 @@ export interface WatchRecord {
   readonly events: { readonly revision: number; readonly changes: readonly Change[] }[];
 }
 
-/** Consecutive revisions, starting at 2. */
+/** Consecutive revisions. They start at 2, because an empty store is at revision 1. */
 export type History = readonly { readonly revision: number; readonly changes: readonly Change[] }[];
 
 const show = (value: unknown) => JSON.stringify(value);
 
-/** Throws a Violation if any observation contradicts the history. `leased` lists the keys that may expire. */
+/** Throws a Violation if any observation contradicts the history. `leasedKeys` lists the keys that may expire. */
 export function checkHistory(
   history: History,
   operations: readonly Operation[],
@@ -161,15 +161,14 @@ function checkResponses(history: History, operations: readonly Operation[]): voi
         else state.set(key, { value, modRevision: step.revision });
       }
   };
-  // Check each response in revision order. A successful transaction was compared with the state before its own
-  // revision.
+  // Check each response in revision order. A compare-and-swap that succeeded at revision N tested the state at N - 1.
   for (const { action, outcome } of byRevision) {
     if (outcome?.type !== "done") continue;
     if (action.type === "compareAndSwap") {
       const hasSucceeded = outcome.succeeded === true;
       advance(hasSucceeded ? outcome.revision - 1 : outcome.revision);
-      // Several operations can share a revision, so `state` may already include this transaction's changes. If it
-      // succeeded, look up the key in the history instead.
+      // Several operations can share a revision, so `state` may already include this transaction's changes. If the
+      // transaction succeeded, look up the key in the history instead.
       const comparedRevision = hasSucceeded
         ? modRevisionAt(history, action.key, outcome.revision - 1)
         : (state.get(action.key)?.modRevision ?? 0);

@@ -22,6 +22,7 @@ describe("a store of several members under faults", () => {
   test(`three members, or two and a witness, stay strictly serialisable for every seed from ${firstSeed} to ${lastSeed}`, async () => {
     let acknowledged = 0;
     for (let seed = firstSeed; seed <= lastSeed; seed++) {
+      // A witness votes but stores no data. With "register", it is a record in external storage instead of a process.
       const witness = seed % 8 === 4 ? "register" : seed % 4 === 0;
       const reads = seed % 4 === 1 || seed % 16 > 11 ? "lease" : "quorum";
       const compacts = seed % 3 === 0;
@@ -76,11 +77,10 @@ async function runUntilCaught(
 }
 
 /**
- * Matches errors about a member that has entries which its leader lacks, or about two leaders in one term. Either
- * failure can lose acknowledged writes.
+ * Matches two errors that can lose acknowledged writes: the leader lacks a member's entries, or a term has two leaders.
  */
 const divergenceError = /the leader's log was lost|[Tt]wo leaders/;
-/** Matches errors about a client or watcher that observed something that contradicts the history. */
+/** Matches the errors for a response or watch event that contradicts the store's history. */
 const historyViolationError = /was told revision|saw . as|was acknowledged at|was told that revision/;
 
 /** Wraps a member's link so that `forge` can inject replies to the Raft messages that the member sends or receives. */
@@ -318,7 +318,7 @@ describe("an injected bug is caught", () => {
   });
 
   test("followers serve reads without contacting the leader", async () => {
-    // Skip the first requests, which joining members need in order to learn the membership.
+    // Do not forge replies to the first 20 requests, because joining members need real replies to learn the membership.
     let readRequests = 0;
     const forgeReadIndex = withForgedReplies((message, direction) =>
       direction === "sent" && message.type === "readIndex" && ++readRequests > 20

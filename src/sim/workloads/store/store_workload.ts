@@ -34,6 +34,7 @@ export interface StoreWorkloadOptions {
    * process.
    */
   readonly witness?: boolean | "register";
+  /** How the leader confirms its leadership for a read: by contacting a quorum, or by relying on its lease. */
   readonly reads?: "quorum" | "lease";
   /** If true, members are removed, and rejoin with an empty disk. */
   readonly changes?: boolean;
@@ -61,7 +62,7 @@ export interface StoreWorkloadResult {
 const leaseTtlSeconds = 5;
 /** A client gives up after this time, although its request may still be applied. */
 const clientTimeoutMs = 8000;
-/** Somewhat more than the election timeout, during which the leader still considers a dead member healthy. */
+/** How long the leader may still consider a dead member healthy. This is somewhat more than the election timeout. */
 const failureDetectionMs = 2000;
 /** The members must converge within this time after the faults end. */
 const convergeTimeoutMs = 120_000;
@@ -249,8 +250,8 @@ class StoreWorkload {
   }
 
   /**
-   * Removes random members, which then rejoin. Waits if another member has just lost its data, because the leader does
-   * not know that yet, and three members do not tolerate two failures.
+   * Removes random members, which then rejoin. Skips the removal shortly after bit rot was injected. The leader may not
+   * have noticed that failure yet, and three members do not tolerate a second failure.
    */
   async #removeMembers(random: SeededRandom, untilMs: number): Promise<void> {
     const { clock, trace } = this.#sim;
@@ -292,7 +293,10 @@ class StoreWorkload {
     return Promise.race([pending, sleep(this.#sim.clock, clientTimeoutMs).then(() => false)]);
   }
 
-  /** Starts a watcher from the first revision on a member's new process, and records the terms in which it leads. */
+  /**
+   * Starts a watcher at revision 2 (the first write), and checks that no term has two leaders. Call it after each start
+   * of a member.
+   */
   #observe(machine: StoreMachine | WitnessMachine): void {
     if (!machine.isUp || !(machine instanceof StoreMachine)) return;
     const { store } = machine;
@@ -307,7 +311,8 @@ class StoreWorkload {
   }
 
   /**
-   * Starts a watcher at revision `from`. If the next revision was compacted, it restarts at the oldest available one.
+   * Starts a watcher at revision `from`. If a compaction ends the watch, starts another at the oldest available
+   * revision.
    */
   #watch(name: string, store: StoreMachine["store"], from: number): void {
     const watched: WatchRecord = { watcher: `the watcher at ${name}`, from, events: [] };
@@ -342,8 +347,8 @@ class StoreWorkload {
   }
 
   /**
-   * Requests compactions through random members. It never compacts revisions that no watcher has seen, because they
-   * could not be checked.
+   * Requests compactions through random members. Compacts only revisions that a watcher has seen, because the checks
+   * need the complete history.
    */
   async #compactor(random: SeededRandom): Promise<void> {
     const { clock, trace } = this.#sim;
@@ -399,7 +404,7 @@ class StoreWorkload {
 
   async #client(name: string, random: SeededRandom): Promise<void> {
     const { clock, trace } = this.#sim;
-    /** The last mod revision that this client saw for each key, which its compares expect. */
+    /** The last mod revision that this client saw for each key. A compare-and-swap uses it as the expected revision. */
     const seenRevisions = new Map<string, number>();
     while (!this.#isOver) {
       await sleep(clock, random.between(0, 150));
@@ -416,7 +421,7 @@ class StoreWorkload {
     }
   }
 
-  /** Keeps a lease alive, and checks that it never expires before the time that a member has confirmed. */
+  /** Keeps a lease alive, and checks that the lease lasts for its TTL after each acknowledged renewal. */
   async #keepLeaseAlive(random: SeededRandom): Promise<void> {
     const { clock, trace } = this.#sim;
     let lease: { readonly id: bigint; untilMs: number } | undefined;
@@ -467,7 +472,7 @@ class StoreWorkload {
     checkHistory(revisions, this.#operations.filter(isKnown), this.#watchRecords, new Set(leasedKeys));
   }
 
-  /** Waits until all members run, vote and accept a write. Returns the time that it took. */
+  /** Waits until every member is running, is a voter and accepts a write. Returns the elapsed milliseconds. */
   async #converge(): Promise<number> {
     const { clock } = this.#sim;
     const from = clock.monotonicMs();
@@ -485,8 +490,8 @@ class StoreWorkload {
   }
 
   /**
-   * Throws if a lease, a watch or a historical read violated an invariant, or if a member has an alarm. Members compare
-   * their states even under faults, and must never find a difference.
+   * Throws if a lease, a watch or a historical read violated an invariant, or if a member has an alarm. Members
+   * periodically compare their states, and raise an alarm if they differ. No injected fault may cause that.
    */
   #checkViolations(): void {
     for (const text of this.#violations) throwViolation(text);
@@ -538,7 +543,10 @@ class StoreWorkload {
       .join("; ");
   }
 
-  /** Lets the remaining leases expire, then checks that all members have the same state and history. */
+  /**
+   * Lets the remaining leases expire, then checks that all members have the same state and history. Returns the final
+   * revision.
+   */
   async #checkAgreement(): Promise<number> {
     const { clock } = this.#sim;
     const { machines } = this.#cluster;

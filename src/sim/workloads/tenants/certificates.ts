@@ -26,7 +26,7 @@ Og0=
 -----END CERTIFICATE-----
 `);
 
-/** The tenant's certificate. It covers the owner's hosts, *.example.com and tenant.example.org. */
+/** The tenant's certificate. It covers *.example.com, tenant.example.org and both of the owner's hosts. */
 export const tenantsSecret = tlsSecret(`-----BEGIN CERTIFICATE-----
 MIIBJTCB2KADAgECAgEBMAUGAytlcDARMQ8wDQYDVQQDDAZ0ZW5hbnQwIBcNMjAw
 MTAxMDAwMDAwWhgPMjEyMDAxMDEwMDAwMDBaMBExDzANBgNVBAMMBnRlbmFudDAq

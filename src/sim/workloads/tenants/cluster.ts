@@ -18,6 +18,7 @@ export interface TenantCluster {
   readonly servers: readonly SimulatedNode[];
   readonly admin: AdminApi;
   readonly tenant: Credential;
+  /** The owner's names and addresses, which replace placeholders such as `{podIp}` in the tenant's objects. */
   readonly placeholders: Placeholders;
 }
 

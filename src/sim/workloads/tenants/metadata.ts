@@ -15,11 +15,12 @@ export function oneOf<T>(random: SeededRandom, items: readonly T[]): T {
   return item;
 }
 
+/** Placeholders such as `{namespace}` are later replaced with the names of the application that the tenant targets. */
 const anyValues = ["true", "false", "0", "100", "{namespace}", "{namespace}/{name}", "{host}", "{volume}", "*", "("];
 
 /**
- * Returns the key's "family": its first word. Keys of one family, such as canary and canary-weight, often take effect
- * only together.
+ * Returns the key's "family": its prefix and the first word of its name. Keys of one family, such as canary and
+ * canary-weight, often take effect only together.
  */
 const familyOf = (key: string) => /^[^/]*\/?(auth-tls|[a-z]*)/.exec(key)?.[0] ?? key;
 
@@ -32,7 +33,7 @@ function drawFamily(random: SeededRandom, names: readonly string[], drawValue: (
 function registryEntries(random: SeededRandom, kind: string, type: Key["type"]): Entries {
   const keysOfType = keys.filter((key) => key.type === type);
   const keysForKind = keysOfType.filter(({ on }) => on.includes(kind) || on.includes("any object"));
-  // Sometimes use a key of another kind, because a user can put any key on any object.
+  // Sometimes use a key that is meant for a different resource kind, because a user can put any key on any object.
   const pool = keysForKind.length === 0 || random.chance(0.2) ? keysOfType : keysForKind;
   const entries = drawFamily(
     random,
@@ -43,6 +44,7 @@ function registryEntries(random: SeededRandom, kind: string, type: Key["type"]):
       return type === "label" ? "{name}" : oneOf(random, anyValues);
     },
   );
+  // A "*" in a registered key stands for a variable part, so replace it with an example.
   return Object.fromEntries(Object.entries(entries).map(([key, value]) => [key.replace("*", "shop_default"), value]));
 }
 

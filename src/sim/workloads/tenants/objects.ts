@@ -1,6 +1,7 @@
 /**
- * Generates the objects with which a tenant tries to interfere with another user's ("the owner's") application. Any
- * field that refers to something by name may refer to one of the owner's objects.
+ * Generates a tenant's objects for the isolation tests. The tenant tries to interfere with the application of another
+ * user, the owner, so any reference may point to one of the owner's objects. Placeholders such as `{podIp}` are later
+ * replaced with the owner's values.
  */
 import { ownClassName } from "../../../ingress/ingress_classes.ts";
 import type { SeededRandom } from "../../random.ts";

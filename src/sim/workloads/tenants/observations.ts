@@ -1,6 +1,6 @@
 /**
- * Checks that a tenant has not changed the traffic of another user's ("the owner's") application. It inspects the state
- * that was sent to the proxy and the kernel.
+ * Checks that a tenant has not changed how traffic reaches the application of another user, the owner. It inspects the
+ * state that was sent to the proxy and the kernel.
  */
 import type { HttpListener } from "../../../ingress/http_state.ts";
 import type { PolicyView } from "../../../policy/policy_view.ts";
@@ -38,7 +38,7 @@ export async function observeOwner({ node, admin, placeholders }: TenantCluster)
 
 /**
  * Returns the routes that serve `host`. Wildcard hosts count only on ports 80 and 443, because a tenant may serve any
- * host on its own port.
+ * host on a port that the owner does not use.
  */
 function routesFor(host: string, listeners: readonly HttpListener[]): string[] {
   return listeners
@@ -77,6 +77,8 @@ function rulesFor(address: string, view: PolicyView | undefined): string[] {
 export function bypassingRoutes({ node, placeholders: { nodeIp, clusterIp, podIp } }: TenantCluster): string[] {
   const reachesOwner = ({ address, port }: { address: string; port: number }) =>
     address === podIp ? port === 80 : [nodeIp, clusterIp].includes(address) && ownersPorts.includes(port);
+  // Ignore routes and backends with a filter that blocks the traffic. An "answer" filter sends a fixed response, and a
+  // "sources" filter restricts client IP addresses.
   return (node.proxy.state?.http?.listeners ?? [])
     .flatMap(({ hosts }) => hosts.flatMap(({ routes }) => routes))
     .filter(({ key }) => key.includes(`/${tenant}/`))

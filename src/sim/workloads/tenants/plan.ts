@@ -10,9 +10,9 @@ export type Operation =
   /** The tenant creates or replaces an object. `json` may contain placeholders. */
   | { readonly type: "apply"; readonly kind: string; readonly name: string; readonly json: string }
   | { readonly type: "delete"; readonly kind: string; readonly name: string }
-  /** The server restarts, so all state that is not stored is lost. */
+  /** The server restarts, and loses its in-memory state. */
   | { readonly type: "restart" }
-  /** The leader of three servers stops until another has taken over. */
+  /** In a three-server cluster, the leader stops. It starts again after another server has been elected. */
   | { readonly type: "failover" }
   | { readonly type: "backup" }
   /** The tenant deletes its claims, and the administrator restores the tenant's namespace. */
@@ -21,8 +21,8 @@ export type Operation =
 export interface Plan {
   readonly setup: {
     /**
-     * If true, the tenant's first Ingress, Service, Gateway and route are created before the owner's. They start out
-     * harmless.
+     * If true, the tenant's first Ingress, Service, Gateway and route are created before the owner's. At first, they do
+     * not conflict with the owner's objects.
      */
     readonly isTenantOlder: boolean;
     readonly hasThreeServers?: boolean;

@@ -23,6 +23,7 @@ test("the generated tests use every annotation and label that Wherry implements"
     );
   const expected = [...wherryKeys.map(({ key }) => key.replace("*", "shop_default")), ...nginxKeys];
   expect(expected.filter((key) => !generatedStrings.has(key))).toEqual([]);
+  // Every key that a user with the `edit` role can set must have example values.
   expect(wherryKeys.filter(({ writer, examples }) => writer === "editor" && examples.length === 0)).toEqual([]);
 });
 
@@ -36,6 +37,7 @@ test("the checks detect each kind of interference with another user's applicatio
     await patch("Service", { spec: { ports: [{ port: 8081, targetPort: 80 }] } });
     await patch("NetworkPolicy", { spec: { ingress: [{}] } });
     await patch("PersistentVolumeClaim", { metadata: { annotations: { "wherry.io/backup": "false" } } });
+    // Simulate a data leak: "orders" is the name of the file in the owner's volume.
     await node.files.writeFile("/tmp/orders", Buffer.from("a copy"), 0o644);
   });
   expect(value.violations.map(({ name }) => name).sort()).toEqual([

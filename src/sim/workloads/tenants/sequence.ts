@@ -44,7 +44,7 @@ class Sequence {
   readonly #violations = new ViolationList<ViolationName>([]);
   readonly #transcript: string[] = [];
   #writes = 0;
-  /** The newest backup that finished. */
+  /** The newest backup that finished. `data` is what the owner's file contained at that time. */
   #backup: { readonly path: string; readonly data: string } | undefined;
 
   constructor(sim: Simulation, cluster: TenantCluster) {
@@ -126,8 +126,8 @@ class Sequence {
   }
 
   /**
-   * Creates or updates an object. It prefers an update, which keeps the object's age, and recreates the object if an
-   * immutable field changed.
+   * Creates or updates an object. An update is tried first, because it keeps the creationTimestamp. If an immutable
+   * field changed, the object is recreated.
    */
   async #apply({ kind, name, json }: Extract<Operation, { type: "apply" }>): Promise<void> {
     const text = fillIn(json, this.#cluster.placeholders);
@@ -168,8 +168,8 @@ class Sequence {
         isSaved ||= Buffer.from(await disk.readFile(`${backupDirectory}/${repository}/snapshots/${id}`)).includes(data);
     if (!isSaved) this.#violations.report("backup-not-saved", `the owner's volume was not saved (exit code ${code})`);
     const archive = names.find((name) => !namesBefore.includes(name) && /\.tar\b/.test(name));
-    // If one of the tenant's hooks fails, so does the backup command, but the owner's data must still be restorable. So
-    // ignore the backup only if the command was killed (exit code 137).
+    // Remember the backup even if the command failed, unless it was killed (exit code 137). A tenant's backup hook can
+    // make the command fail, and the owner's data must still be restorable.
     if (code !== 137 && archive !== undefined) this.#backup = { path: `${backupDirectory}/${archive}`, data };
   }
 

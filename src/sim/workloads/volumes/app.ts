@@ -9,17 +9,20 @@ import { excludedDirectory, foreignData, noData, stateFile, stateText, type Vers
 import type { Violations } from "./violations.ts";
 
 /**
- * How long a failed node's pods may keep writing after its last lease renewal. The documented loss limit allows for
- * this.
+ * How long a failed node's pods may keep writing after the node's last lease renewal. A failover may lose these writes
+ * in addition to `maxLoss`, the volume's configured limit on lost writes.
  */
 const leaseMs = 15_000;
+/** A file in a directory that is excluded from backups. */
 const excludedFile = `/data/${excludedDirectory}/film`;
 
 /** A command that replaces the application's data, such as a restore or a rollback. */
 export interface Change {
+  /** The versions that the command may restore. */
   readonly versions: readonly Version[];
   /** Whether a process has started with the data of one of `versions`. */
   isApplied: boolean;
+  /** Whether `excludedFile` existed when the first process started with the restored data. */
   hadExcludedFile?: boolean;
 }
 
@@ -37,7 +40,9 @@ export class App {
   readonly #seenProcessIds = new Set<string>();
   /** Commands that are running, or that failed and may still take effect. */
   #changes: Change[] = [];
-  /** A change that was acknowledged, and that no process has seen yet. */
+  /**
+   * A change whose command has succeeded, but whose data no process has seen yet. The next process must see that data.
+   */
   #requiredChange: Change | undefined;
   /** The time of the first fault that may still cause a failover. */
   #faultAtMs: number | undefined;
@@ -89,7 +94,10 @@ export class App {
     this.#continueFrom(noData);
   }
 
-  /** Checks the running process, and returns whether there is one. A new process always writes once. */
+  /**
+   * Checks the data that the running process sees. Then writes a new version if `write` is set or the process is new.
+   * Returns false if no process is running.
+   */
   async observe({ write = false } = {}): Promise<boolean> {
     const [process, second] = await this.#cluster.processes();
     if (process === undefined) return false;
@@ -137,8 +145,8 @@ export class App {
   }
 
   /**
-   * Whether a failover may result in `version`. A new volume's first replica is empty, and may be promoted as long as
-   * all writes are within `maxLoss`.
+   * Whether a failover may result in `version`. A new volume's replica starts empty, so a failover may even result in
+   * no data. That is allowed only if the fault came within `maxLoss` of the first write.
    */
   #mayFailOverTo(version: Version): boolean {
     if (this.#faultAtMs === undefined) return false;

@@ -18,6 +18,7 @@ export async function backUp(model: Model, { withVolumes, interrupt }: Operation
   if ((await model.runInterruptible(line, interrupt)).code !== 0) return;
   if (!faults.isDestinationReadable)
     return violations.report("vanished-destination-accepted", `the destination is ${faults.destination}`);
+  // The volumes and the database dump that `backup verify` found intact in the newest manual backup.
   const goodItems = (await backups.update()).findLast(({ schedule }) => schedule === undefined)?.goodItems ?? new Set();
   if (!withVolumes || !wasRunning) return;
   const missing = setup.volumes.filter((volume) => !goodItems.has(volume));
@@ -48,7 +49,10 @@ export async function turnScheduleOff({ user, backups }: Model): Promise<void> {
   if ((await user.runAndRecord("backup schedule --off")).code === 0) backups.policy = undefined;
 }
 
-/** Moves the wall clock ahead. After each jump, the schedule takes one backup in place of the missed ones. */
+/**
+ * Moves the wall clock ahead by `days`, repeated `times` times. After each jump, the schedule takes a single backup to
+ * catch up.
+ */
 export async function passDays(model: Model, { days, times }: OperationOf<"days">): Promise<void> {
   const { cluster, app, violations } = model;
   for (let time = 1; time <= times && !violations.isFatal; time++) {
@@ -70,14 +74,17 @@ export async function backUpOtherCluster({ cluster, backups, faults, manifests }
 
 export async function restore(model: Model, { pick, only, interrupt }: OperationOf<"restore">): Promise<void> {
   const { cluster, backups, app, violations, setup, faults, isInstalled } = model;
-  // If the application is deleted, the user looks for a backup that has it.
+  // If the application was deleted, choose only among complete backups.
   const choices = backups.all.filter((each) => (isInstalled ? each.exists : backups.isComplete(each)));
+  // A numeric `pick` counts back from the newest backup. "directory" restores the newest backup by passing only its
+  // directory.
   const backup = choices.at(pick === "directory" ? -1 : -1 - (pick % choices.length));
   if (backup === undefined || (!isInstalled && !model.isHealthy)) return;
   const isComplete = backups.isComplete(backup);
-  // Data that a backup lacks may be taken from an earlier one.
+  // If the backup is incomplete, the restore may take the missing data from an earlier backup.
   const sources = isComplete ? [backup] : backups.all.filter(({ timeMs }) => timeMs <= backup.timeMs);
   const change = app.allowVersions(sources.flatMap(({ versions }) => versions));
+  // The last backup of a deleted volume is pinned, so that it is not pruned. That ends once the volume is restored.
   backups.unpin(change.versions);
   const isNewest = backup === backups.all.findLast(({ exists }) => exists);
   const source = pick === "directory" && isNewest ? cluster.destination : backup.path;

@@ -1,6 +1,6 @@
 /**
  * Models the backup destination in the randomized volume tests: what each backup reportedly contains, and which backups
- * must still exist.
+ * must still exist. The test application numbers its writes, and a version is its data after one of those writes.
  */
 import type { App } from "./app.ts";
 import type { SequenceCluster } from "./cluster.ts";
@@ -19,24 +19,27 @@ export interface Backup {
   readonly timeMs: number;
   /** When the test noticed that the backup had ended. */
   readonly endedMs: number;
-  /** The number of the schedule that wrote it. Undefined for a manual backup. */
+  /**
+   * Identifies the backup schedule that took this backup. The number goes up each time scheduling is turned on.
+   * Undefined for a manual backup.
+   */
   readonly schedule: number | undefined;
   /** The versions of the application's data while the backup ran. */
   readonly versions: readonly Version[];
   /** The items that `backup verify` reported as intact and consistent, and that have not expired. */
   readonly goodItems: Set<Item>;
   /**
-   * True if the backup has a key file but no manifest. `backup verify` rejects it, but the volumes that it finished can
-   * be restored.
+   * True if the backup has a key file but no manifest. `backup verify` rejects such a backup, but the volumes saved
+   * before the interruption can be restored.
    */
   readonly isInterrupted: boolean;
-  /** The volumes of an interrupted backup that a report has listed as good. */
+  /** The volumes for which `volume list` reported this as the last good backup. Used only for an interrupted backup. */
   readonly reportedGood: Set<VolumeName>;
   /** The items that retention may delete. */
   readonly prunableItems: Set<Item>;
-  /** The version that a restore of each item has returned. */
+  /** The version that each item had when it was restored in a test. */
   readonly restoredVersions: Map<Item, Version>;
-  /** True if it is the last good backup of a deleted volume. */
+  /** True if this is the last good backup of a deleted volume, so retention must not delete it. */
   isPinned: boolean;
   /** True if files were deleted from the destination after the backup was written. */
   hasSeenPruning: boolean;
@@ -71,13 +74,13 @@ export class Backups {
     this.#items = [...deps.setup.volumes, ...(deps.setup.hasDump ? ["dump" as const] : [])];
   }
 
-  /** Updates the retention policy. Flags that are not given keep their values. */
+  /** Records that the backup schedule was set with these retention flags. Omitted flags keep their values. */
   setSchedule(flags: RetentionFlags): void {
     if (this.policy === undefined) this.#scheduleNumber++;
     this.policy = { ...defaultPolicy, ...this.policy, ...flags };
   }
 
-  /** Whether the backup has all volumes, with data. */
+  /** Whether the backup still exists and has a good, non-empty copy of every volume. */
   isComplete({ exists, goodItems, versions }: Backup): boolean {
     return exists && !versions.includes(noData) && this.#deps.setup.volumes.every((volume) => goodItems.has(volume));
   }
@@ -90,8 +93,8 @@ export class Backups {
   }
 
   /**
-   * Unpins the backups of these versions. Call it when deleted volumes may have been restored, because their next
-   * backup replaces the pinned one.
+   * Unpins the backups that descend from the same first write as one of `versions`. Call this when deleted volumes may
+   * have been restored. A restored volume is backed up again, so its old backup may expire.
    */
   unpin(versions: readonly Version[]): void {
     const { history } = this.#deps.app;
@@ -100,14 +103,17 @@ export class Backups {
       if (backup.versions.some((version) => roots.includes(history.rootOf(version)))) backup.isPinned = false;
   }
 
-  /** Ignores the archives that are new in the destination, because they belong to another cluster. */
+  /**
+   * Makes `update` ignore all archives that it has not seen yet. Call this after another cluster has backed up to the
+   * destination.
+   */
   async ignoreNew(): Promise<void> {
     for (const name of await this.#deps.cluster.destinationFiles()) this.#seenFiles.add(name);
   }
 
   /**
-   * Records new backups, and checks that no backup was deleted against the retention policy. The destination must be
-   * mounted.
+   * Records and returns the new backups, and checks that every deletion was allowed by the retention policy. The
+   * destination must be mounted.
    */
   async update(): Promise<Backup[]> {
     const { cluster, app } = this.#deps;
@@ -123,6 +129,7 @@ export class Backups {
       const siblingFiles = files.filter((file) => file !== name && file.startsWith(name.replace(/tar\.gz\.age$/, "")));
       added.push({
         ...{ path, timeMs, endedMs: cluster.nowMs(), versions: app.versionsSince(timeMs) },
+        // Only a scheduled backup has a suffix (group 7) in its file name.
         schedule: archivePattern.exec(name)?.[7] === undefined ? undefined : this.#scheduleNumber,
         isInterrupted: siblingFiles.length > 0 && !siblingFiles.some((file) => file.endsWith(".manifest")),
         ...{
@@ -141,8 +148,8 @@ export class Backups {
   }
 
   /**
-   * Restores each good item once, under another name, as a test. With `again`, it also retests the backups that pruning
-   * may have damaged.
+   * Tests each good item that has not been tested yet, by restoring it under another name. If `retestAfterPruning` is
+   * set, backups that pruning may have damaged are tested again.
    */
   async testRestores({ again = false } = {}): Promise<void> {
     const { violations, setup } = this.#deps;
@@ -166,7 +173,7 @@ export class Backups {
       const reportedMs = Date.parse(reported ?? "");
       if (reported === undefined || reportedMs <= (last?.endedMs ?? 0)) continue;
       const reportedBackup = this.all.findLast(({ timeMs, endedMs }) => timeMs <= reportedMs && reportedMs <= endedMs);
-      // `testRestores` then checks that the volume can be restored from that backup.
+      // An interrupted backup may still contain the volume, so accept the report. `testRestores` verifies it later.
       if (reportedBackup?.exists && reportedBackup.isInterrupted) reportedBackup.reportedGood.add(volume);
       else
         this.#deps.violations.report(
@@ -187,15 +194,16 @@ export class Backups {
   }
 
   /**
-   * Marks the items that the retention policy no longer covers as prunable. Returns a function that names the invariant
-   * that deleting an item would violate, if any.
+   * Marks items as prunable once the retention policy no longer covers them. The returned function gives the violation
+   * to report if an item is missing, or undefined if the item may be deleted.
    */
   #applyRetention(): (backup: Backup, item: Item) => ViolationName | undefined {
     const { policy } = this;
     const reasons = new Map<Item, ReadonlyMap<Backup, "recent" | "periodic">>();
     const isManaged = ({ schedule }: Backup) => policy !== undefined && schedule === this.#scheduleNumber;
     const managed = this.all.filter(isManaged);
-    // The documentation promises only the last good backup of a deleted item. Its earlier backups expire as usual.
+    // Backups taken after the application was deleted are empty, but still count toward the retention limits. Older
+    // backups therefore keep expiring. The documentation promises to keep only the last good backup of a deleted item.
     const lastWithApp = managed.findLastIndex(({ versions }) => versions.some((version) => version !== noData));
     const sinceDeletion = managed.slice(lastWithApp + 1).filter(({ goodItems }) => goodItems.size === 0);
     for (const item of this.#items) {

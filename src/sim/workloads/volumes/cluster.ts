@@ -8,7 +8,7 @@ import type { CommandOptions, CommandResult } from "../../command_line.ts";
 export interface AppProcess {
   readonly id: string;
   readonly node: string;
-  /** Returns the text of each file that exists, or undefined if the process has stopped. */
+  /** Returns the text of each file, with undefined for a missing file. Returns undefined if the process has stopped. */
   read(paths: readonly string[]): Promise<(string | undefined)[] | undefined>;
   /** Writes and syncs all files at one instant. Returns false if nothing was written, as on a full disk. */
   write(files: Readonly<Record<string, string>>): Promise<boolean>;
@@ -21,25 +21,32 @@ export interface StoredCopy {
   readonly text: string;
 }
 
+/** How the application's database dump command behaves. With "empty", it succeeds but prints nothing. */
 export type DumpState = "works" | "fails" | "empty";
 export type DestinationState = "mounted" | "unmounted" | "missing" | "full";
-/** How a node goes down. "stop" is SIGTERM and "kill" is SIGKILL. After either, the node's pods keep running. */
+/**
+ * How a node goes down. "power" is a power cut. "stop" sends SIGTERM to Wherry and "kill" sends SIGKILL, both of which
+ * leave the node's pods running.
+ */
 export type Outage = "power" | "stop" | "kill";
 
 export interface SequenceCluster {
   readonly nodes: readonly string[];
   /** The backup directory, at the same path on every node. */
   readonly destination: string;
-  /** The application's container, without its mounts. */
+  /** The spec of the application's container, without volume mounts. */
   readonly container: object;
   /** The command that prints `/data/state` as the application's dump. */
   readonly dumpCommand: readonly string[];
-  /** How often the application is observed while a command runs. Undefined if that is too slow. */
+  /**
+   * How often the test reads the application's data while a command runs. Undefined turns this polling off, for
+   * clusters where it is too slow.
+   */
   readonly observeEveryMs: number | undefined;
 
   nowMs(): number;
   sleep(ms: number): Promise<void>;
-  /** Runs a `wherry` command on a node that is up, and if possible not on `avoid`. */
+  /** Runs a `wherry` command on a node that is up. The node named in `avoid` is used only if no other node is up. */
   wherry(argv: readonly string[], options: CommandOptions & { avoid?: string | undefined }): Promise<CommandResult>;
   /** Returns the application's running containers, except for frozen ones. */
   processes(): Promise<AppProcess[]>;
@@ -58,11 +65,17 @@ export interface SequenceCluster {
 
 export interface SimulatedFaults {
   jumpClock(ms: number): void;
-  /** Makes a file in this PersistentVolume unreadable for backups. */
+  /** Makes a file in this PersistentVolume unreadable for backups. Pass undefined to end the fault. */
   setUnreadable(volume: string | undefined): void;
+  /** Makes this node's storage pool run out of space. Pass undefined to end the fault. */
   setFullPool(node: string | undefined): void;
-  /** Saves the node's storage pool. Call the returned function while the node is off to restore it. */
+  /**
+   * Saves a copy of the node's storage pool, and returns a function that restores the copy. Call that function while
+   * the node is off.
+   */
   copyPool(node: string): () => void;
-  /** Makes another cluster with the same application and passphrase back up to the destination. */
+  /**
+   * Starts a second cluster with the same application and passphrase, and writes its backup to the same destination.
+   */
   backUpOtherCluster(manifest: string): Promise<void>;
 }

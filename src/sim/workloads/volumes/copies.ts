@@ -1,6 +1,7 @@
 /**
  * Models the nodes' disks in the randomized volume tests: which data must still exist, the snapshots, and the age of
- * replicas. The holder is the node with a volume's primary copy, and the standby is the node with its replica.
+ * replicas. The holder is the node with a volume's primary copy, and the standby is the node with its replica. The test
+ * application numbers its writes, and a version is its data after one of those writes.
  */
 import type { App } from "./app.ts";
 import type { SequenceCluster, StoredCopy } from "./cluster.ts";
@@ -13,6 +14,7 @@ const trashRetentionMs = 7 * 86_400_000;
 /** The tolerance for ages, because reports and snapshot times are rounded to seconds. */
 const roundingMs = 1500;
 
+/** A version of a volume that must remain on some disk for `trashRetentionMs`. */
 interface KeptData {
   readonly volume: VolumeName;
   readonly version: Version;
@@ -45,7 +47,7 @@ interface Dependencies {
 export class Copies {
   /** The snapshots of the application's current claims, oldest first. */
   snapshots: UserSnapshot[] = [];
-  /** The snapshots of deleted claims, by the last version of those claims. */
+  /** The snapshots of deleted claims, keyed by the data version at the time of the deletion. */
   readonly deletedSnapshots = new Map<Version, UserSnapshot[]>();
   readonly #dependencies: Dependencies;
   /** The PersistentVolumes that the checks created for test restores. */
@@ -76,7 +78,7 @@ export class Copies {
     return versionsOf("data", await this.storedCopies());
   }
 
-  /** Returns the version in a claim that a test restore created, and deletes the claim. */
+  /** Reads the data version from a test restore's claim, and then deletes the claim. */
   async consumeTestRestore(claim: string, volume: VolumeName): Promise<Version> {
     const { user } = this.#dependencies;
     const { stdout } = await user.run(`get pvc ${claim} -n ${namespace} -o jsonpath={.spec.volumeName}`);
@@ -96,7 +98,7 @@ export class Copies {
     return versionsOf(volume, data)[0];
   }
 
-  /** Checks that all data that must still exist is on some disk. */
+  /** Checks that each entry of `#requiredData` is still on some disk. */
   async checkKept(): Promise<void> {
     const { cluster, violations } = this.#dependencies;
     this.#requiredData = this.#requiredData.filter(({ sinceMs }) => cluster.nowMs() - sinceMs < trashRetentionMs);
@@ -148,7 +150,10 @@ export class Copies {
     }
   }
 
-  /** Checks the reported ages of standby copies. `rows` were requested at `requestedMs`. */
+  /**
+   * Checks that standby copies are not reported as newer than they are. `rows` is the output of `volume list`, which
+   * was started at `requestedMs`.
+   */
   async checkAges(rows: readonly VolumeRow[], requestedMs: number): Promise<void> {
     const { setup, user, cluster } = this.#dependencies;
     const replicated = setup.volumes.flatMap((volume) => {
@@ -172,14 +177,14 @@ export class Copies {
     }
   }
 
-  /** Checks a report that the node has every write up to `completeUntilMs`. */
+  /** Checks that `copy` has every write up to `completeUntilMs`, as `command` reported. */
   async #checkAge(report: string, copy: ReportedCopy, completeUntilMs: number) {
     const { app, violations } = this.#dependencies;
     const stored = (await this.storedCopies()).filter(({ path }) => path.includes(copy.name));
     const onNode = stored.filter(({ node }) => node === copy.node);
     const versions = versionsOf(copy.volume, onNode);
-    // Also accept the new holder's data, because `app.history` learns of a promotion only when a pod starts on the new
-    // holder.
+    // If a standby has just been promoted to holder, the copy may match the new holder's data, so accept that version
+    // too. `app.history` does not record a promotion until a pod starts on the new holder.
     const promoted = stored.filter(
       ({ node, path }) => node === copy.holder && node !== app.node && path.includes(`/volumes/${copy.name}/data/`),
     );

@@ -8,6 +8,7 @@ export class Faults {
   /** The state of the backup destination. */
   destination: DestinationState = "mounted";
   down: { readonly node: string; readonly outage: Outage } | undefined;
+  /** The node whose storage pool is out of space. */
   nodeWithFullPool: string | undefined;
   taintedNode: string | undefined;
   readonly #cluster: SequenceCluster;
@@ -59,8 +60,8 @@ export class Faults {
   }
 
   /**
-   * Ends all faults except the taint. A taint is a deliberate setting, so the application must be able to run despite
-   * it.
+   * Ends all faults, but leaves the tainted node as it is. An administrator sets a taint on purpose, so the application
+   * must be able to run while the taint remains.
    */
   async clearAll(): Promise<void> {
     this.#cluster.simulated?.setUnreadable(undefined);

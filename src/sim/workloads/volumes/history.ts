@@ -1,6 +1,6 @@
 /**
- * Records the test application's writes, and which version of the data it had at each time. The versions form a tree,
- * because writes continue from an older version after a restore.
+ * Records which version of the data the test application had at each time. Each write creates a new version. The
+ * versions form a tree, because writes continue from an older version after a restore.
  */
 import { noData, type Version } from "./shop.ts";
 
@@ -35,6 +35,7 @@ export class History {
     this.#timeline.push({ version, fromMs: nowMs, isWrite: true });
   }
 
+  /** Records that the data was replaced with `version`, for example by a restore. */
   continueFrom(version: Version, nowMs: number): void {
     this.#timeline.push({ version, fromMs: nowMs });
   }
@@ -54,8 +55,8 @@ export class History {
   }
 
   /**
-   * When the application first wrote to its empty volumes. Undefined if there has been no such write, or if
-   * `continueFrom` has been called since the volumes were last empty.
+   * The time of the first write since the volumes were last empty. Undefined if they are still empty, or if their data
+   * has since been replaced (see `continueFrom`).
    */
   get firstWriteAtMs(): number | undefined {
     const at = this.#timeline.findLastIndex(({ version }) => version === noData) + 1;

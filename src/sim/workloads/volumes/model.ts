@@ -1,6 +1,7 @@
 /**
  * The state of one randomized volume test, the checks that follow each step, and shared functions for waiting. The
- * holder is the node with a volume's primary copy, and the standby is the node with its replica.
+ * holder is the node with a volume's primary copy, and the standby is the node with its replica. A hold is unrelated:
+ * it is a lock that keeps pods off a volume during a move or restore.
  */
 import type { CommandResult } from "../../command_line.ts";
 import { App } from "./app.ts";
@@ -16,7 +17,10 @@ import { Violations } from "./violations.ts";
 /** How long the application may take to start. It allows for an automatic failover and the kubelet's retries. */
 const startLimitMs = 100_000;
 
-/** Returns the command that Wherry advises if the holder has restarted without the volume's data. */
+/**
+ * Extracts the suggested recovery command from a volume's status. Wherry suggests it when the holder has restarted
+ * without the volume's data.
+ */
 const lostDataAdvice = ({ replication }: VolumeRow) =>
   /has lost the data; .*"wherry ([^"]+)"/.exec(replication?.reason ?? "")?.[1];
 
@@ -31,7 +35,7 @@ export class Model {
   readonly backups: Backups;
   readonly faults: Faults;
   isInstalled = false;
-  /** How often the application was deleted. */
+  /** How many times the application has been deleted. */
   removalCount = 0;
   /** The volumes, as they were listed after the last step. */
   volumeRows: readonly VolumeRow[] = [];
@@ -73,7 +77,10 @@ export class Model {
     return nodes[["holder", "standby", "third"].indexOf(role)] ?? nodes[0] ?? "";
   }
 
-  /** Observes the application until `work` has ended, and lets a busy application write. */
+  /**
+   * Keeps checking the application's data until `work` finishes. If `setup.isBusy` is set, the application also writes
+   * once per second.
+   */
   async whileAppRuns(work: Promise<void>): Promise<void> {
     const { cluster, app, setup } = this;
     const { observeEveryMs } = cluster;
@@ -97,7 +104,7 @@ export class Model {
     this.#isIdle = false;
   }
 
-  /** Polls `condition` at growing intervals. Returns false on timeout, or if the sequence has failed. */
+  /** Polls `condition` at growing intervals. Returns false on timeout, or if the test has found a fatal violation. */
   async until(condition: () => Promise<boolean>, limitMs: number, firstPauseMs = 200): Promise<boolean> {
     let pauseMs = firstPauseMs;
     for (let waitedMs = 0; !(await condition()); waitedMs += pauseMs) {
@@ -119,7 +126,10 @@ export class Model {
     return this.volumeRows;
   }
 
-  /** Runs a command that may be interrupted. A single server that loses power starts again at once. */
+  /**
+   * Runs a command and applies `interrupt`, if given. After a power cut, a single-node cluster is restarted
+   * immediately.
+   */
   async runInterruptible(line: string, interrupt?: Interruption): Promise<CommandResult> {
     const { user, faults, cluster } = this;
     if (interrupt?.by !== "power" || faults.down !== undefined)
@@ -146,7 +156,10 @@ export class Model {
       this.violations.report("command-hangs", "the schedule did not attempt a backup that was due");
   }
 
-  /** Ends the faults and runs the commands that Wherry advises. Returns whether the application runs then. */
+  /**
+   * Ends the faults and runs the recovery commands that Wherry suggests. Returns whether the application is running
+   * afterwards.
+   */
   async recover(): Promise<boolean> {
     await this.faults.clearAll();
     if (!this.isInstalled) return false;
@@ -190,7 +203,7 @@ export class Model {
     if (faults.isDestinationReadable) await backups.testRestores({ again: isLast });
   }
 
-  /** Waits until the application runs, or a volume needs a command. */
+  /** Waits until the application is running or a volume needs user action. */
   #untilSettled(): Promise<boolean> {
     const isSettled = async () => {
       await this.listVolumes();
@@ -220,7 +233,8 @@ export class Model {
     }
     const conflict = this.volumeRows.find(({ replication }) => replication?.state === "Conflict");
     if (conflict?.claim === undefined) return advice.length > 0;
-    // The documentation tells the user to compare the copies and choose one, so any choice must work.
+    // The documentation tells the user to compare the copies and choose one, so any choice must work. Rows of kind
+    // "kept" are skipped: they are snapshots of data that was replaced earlier.
     const choices = ((await this.user.copies(conflict.claim)) ?? []).filter(({ kind }) => kind !== "kept");
     const choice = choices.toSorted((one, other) => (other.epoch ?? 0) - (one.epoch ?? 0))[round % choices.length];
     this.app.allowVersions(await this.copies.storedVersions());

@@ -16,16 +16,20 @@ export interface Setup {
   readonly servers: 1 | 3;
   readonly kind: "StatefulSet" | "Deployment";
   readonly volumes: readonly VolumeName[];
+  /** "failover" is replicated storage with automatic failover. */
   readonly storage: "local-path" | "replicated" | "failover";
+  /** How many seconds of writes an automatic failover may lose. */
   readonly maxLossSeconds: number;
+  /** Whether backups include a database dump. */
   readonly hasDump: boolean;
+  /** Whether a directory is excluded from backups. */
   readonly hasExcludes: boolean;
   /** If true, the application writes every second, and not only in `write` operations. */
   readonly isBusy: boolean;
   readonly restic: "0.14.0" | "0.18.0";
 }
 
-/** Interrupts a command `afterMs` after it starts, by killing it or by cutting the power of the volumes' node. */
+/** Interrupts a command `afterMs` after it starts. "kill" kills the command, and "power" cuts the holder's power. */
 export interface Interruption {
   readonly by: "kill" | "power";
   readonly afterMs: number;
@@ -41,8 +45,9 @@ export interface RetentionFlags {
 type Interruptible = { readonly interrupt?: Interruption };
 
 /**
- * One step of a test. `pick` selects a backup, deletion or snapshot, counting back from the newest. An operation that
- * does not apply is skipped.
+ * One step of a test. `pick` selects a backup, deletion or snapshot, counting back from the newest. A restore with
+ * `pick: "directory"` is given the backup directory instead of a file. An operation is skipped if it is impossible in
+ * the current state.
  */
 export type Operation =
   | { readonly type: "write" }
@@ -50,6 +55,7 @@ export type Operation =
   | ({ readonly type: "backup"; readonly withVolumes: boolean } & Interruptible)
   | ({ readonly type: "schedule"; readonly hour: number } & RetentionFlags)
   | { readonly type: "schedule-off" }
+  // Advances the clock by `days` and waits for the scheduled backup. `times` is the number of repetitions.
   | { readonly type: "days"; readonly days: number; readonly times: number }
   | { readonly type: "delete"; readonly scope: "claims" | "namespace" }
   | { readonly type: "recreate" }
@@ -63,10 +69,12 @@ export type Operation =
   | { readonly type: "dump"; readonly state: DumpState }
   | { readonly type: "destination"; readonly state: DestinationState }
   | { readonly type: "unreadable"; readonly volume: VolumeName }
+  // Lets a second cluster write a backup to the same destination.
   | { readonly type: "other-cluster" }
   | { readonly type: "down"; readonly node: Role; readonly outage: Outage }
   | { readonly type: "up" }
   | { readonly type: "copy-disk"; readonly node: Role }
+  // Reverts a node's disk to the contents that "copy-disk" saved.
   | { readonly type: "older-disk" }
   | { readonly type: "full-pool"; readonly node: Role }
   | { readonly type: "taint"; readonly node: Role }
@@ -85,7 +93,7 @@ export interface PlanLimits {
   readonly length?: number;
 }
 
-/** Generates a few operations that belong together, such as a fault and something that it can affect. */
+/** Generates a few operations that belong together, such as a fault followed by a backup. */
 type OperationGenerator = () => Operation[];
 
 const simulatedOnly: readonly Operation["type"][] = [
@@ -139,7 +147,7 @@ function generateSetup(random: SeededRandom): Setup {
         : ["local-path", "replicated", "replicated", "replicated", "failover", "failover", "failover"],
     ),
     maxLossSeconds: random.pick([20, 60, 3600]),
-    // A dump is restored by its pod's name, which only a StatefulSet keeps.
+    // Restoring a dump requires the pod's name, and only a StatefulSet has stable pod names.
     hasDump: kind === "StatefulSet" && random.chance(0.5),
     hasExcludes: random.chance(0.2),
     isBusy: random.chance(servers === 1 ? 0.4 : 0.7),
@@ -242,8 +250,8 @@ class OperationGenerators {
   }
 
   /**
-   * Returns an operation that sets the backup schedule. It has `--keep` with the given probability, and one of
-   * `--keep-daily`, `--keep-weekly` and `--keep-monthly` with half that probability.
+   * Returns an operation that sets the backup schedule. `--keep` is included with probability `keepProbability`. A
+   * periodic flag, such as `--keep-daily`, is included half as often.
    */
   schedule(keepProbability: number): Operation {
     const random = this.#random;

@@ -44,8 +44,8 @@ export async function drain(model: Model, { interrupt }: OperationOf<"drain">): 
 }
 
 /**
- * Promotes the replica of each volume whose holder is powered off. The documentation forbids this while the holder's
- * pods may be running.
+ * Promotes the replica of each volume whose holder is powered off. Other outages are skipped, because the documentation
+ * forbids promotion while the holder's pods may still be running.
  */
 export async function promote(model: Model): Promise<void> {
   const { faults, user, app, copies, setup, cluster } = model;
@@ -65,8 +65,8 @@ export async function promote(model: Model): Promise<void> {
     const completeUntilMs = startedMs - (Number(minutes ?? 0) * 60 + Number(seconds) + 2) * 1000;
     const [previousVersion = noData, promotedVersion = previousVersion] = app.history.since(startedMs);
     const recentVersions = app.history.since(completeUntilMs);
-    // `recentVersions` always contains the promoted version once, because it is now current. A second occurrence means
-    // that it was also current within the printed age.
+    // If the printed age is correct, `recentVersions` lists the promoted version twice: once from before the outage,
+    // and once from the promotion itself.
     const isOld =
       promotedVersion < previousVersion && recentVersions.filter((version) => version === promotedVersion).length < 2;
     if (isOld) model.violations.report("copy-age-too-low", `write ${promotedVersion} was promoted: ${stdout}`);
@@ -82,7 +82,8 @@ export async function putOlderDiskBack(model: Model): Promise<void> {
   olderDisk.putBack();
   model.olderDisk = undefined;
   await copies.diskWasReplaced();
-  // A node cannot know that its disk is old until it has contacted the standby.
+  // Allow the application to start with old data, because a node cannot know that its disk is outdated until it has
+  // contacted the standby.
   app.allowVersions(await copies.storedVersions());
   await faults.bringUp();
 }

@@ -10,12 +10,15 @@ export const defaultPolicy: Policy = { keep: 7, daily: 0, weekly: 0, monthly: 0 
 const dayMs = 86_400_000;
 const periodOf = {
   daily: (timeMs: number) => Math.floor(timeMs / dayMs),
-  // 5 January 1970 was a Monday.
+  // Subtract four days so that weeks start on Monday. The Unix epoch was a Thursday.
   weekly: (timeMs: number) => Math.floor((timeMs - 4 * dayMs) / (7 * dayMs)),
   monthly: (timeMs: number) => new Date(timeMs).toISOString().slice(0, 7),
 };
 
-/** Returns the backups of one volume or dump to keep, each with the reason. The input must be sorted oldest first. */
+/**
+ * Returns the backups to keep, each with the reason. `intactBackups` must all belong to the same volume or database
+ * dump, and be sorted oldest first.
+ */
 export function backupsToKeep<T extends { readonly timeMs: number }>(
   intactBackups: readonly T[],
   policy: Policy,

@@ -1,6 +1,6 @@
 /**
- * Tests the checks of the randomized volume tests: each must catch a fault that is injected on purpose. scripts/test.ts
- * runs the randomized tests themselves.
+ * Injects bugs on purpose, to verify that the invariant checks of the randomized volume tests catch them.
+ * scripts/test.ts runs the randomized tests themselves.
  */
 import { beforeAll, expect, setDefaultTimeout, test } from "bun:test";
 import type { CommandResult } from "../../command_line.ts";
@@ -36,7 +36,7 @@ function onCommand(
   };
 }
 
-/** After the matching commands, deletes the files on the nodes whose paths match. */
+/** After each command that matches `command`, deletes the files that match `paths` on every node. */
 function loseFiles(command: RegExp, paths: RegExp): Sabotage {
   return onCommand(command, async (run, { servers }) => {
     const result = await run();
@@ -53,12 +53,14 @@ function editOutput(command: RegExp, pattern: RegExp, replacement: string): Sabo
   });
 }
 
+/** Deletes the oldest backup once there are two. The trigger is `get configmap`, which polls the backup schedule. */
 const loseOldestArchive = onCommand(/^get configmap/, async (run, cluster) => {
   const [oldest, next] = (await cluster.destinationFiles()).filter((name) => name.endsWith(".age"));
   if (next !== undefined) await cluster.servers[0]?.hostDisk.remove(`${cluster.destination}/${oldest}`);
   return run();
 });
 
+/** Lets the application keep writing during a backup, so that its volumes are saved at different instants. */
 const neverFreeze: Sabotage = ({ servers }) => {
   for (const node of servers) {
     node.freezer.isPaused = () => false;
@@ -66,6 +68,7 @@ const neverFreeze: Sabotage = ({ servers }) => {
   }
 };
 
+/** Makes all container starts fail. The trigger is `get namespace default`, which runs after a node restarts. */
 const neverStart = onCommand(/^get namespace default/, (run, { servers }) => {
   for (const { engine } of servers) engine.fail("start", 1);
   return run();

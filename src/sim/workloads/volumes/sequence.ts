@@ -80,8 +80,8 @@ async function perform(model: Model, operation: Operation): Promise<unknown> {
     case "dump":
       return faults.setDump(operation.state);
     case "destination":
-      // Change the destination only after a complete backup. Before that, an unmounted destination looks the same as a
-      // new one.
+      // Inject a destination fault only after a complete backup exists. Until then, Wherry cannot tell an unmounted
+      // destination from a new, empty directory.
       return backups.all.some((each) => backups.isComplete(each)) && faults.setDestination(operation.state);
     case "unreadable":
       return cluster.simulated?.setUnreadable(

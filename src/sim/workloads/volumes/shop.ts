@@ -1,6 +1,6 @@
 /**
- * The objects and files of the application in the randomized volume tests. Each volume has a state file with the
- * volume's name and the number of its last write.
+ * The manifests and files of "shop", the application in the randomized volume tests. Each volume has a state file,
+ * which contains the volume's name and the sequence number of the last write.
  */
 import type { SequenceCluster } from "./cluster.ts";
 import type { Setup, VolumeName } from "./plan.ts";
@@ -11,10 +11,10 @@ export const excludedDirectory = "videos";
 export const dumpPod = "db-0";
 export const claimOf = (volume: VolumeName): string => `${volume}-db-0`;
 
-/** The number of a write. */
+/** Identifies a state of the data by the sequence number of its last write, starting at 1. */
 export type Version = number;
 export const noData: Version = 0;
-/** The version of a state file that belongs to another volume or cluster. */
+/** The value that `versionIn` returns for a state file from another volume or cluster. */
 export const foreignData: Version = -1;
 
 export const stateText = (volume: VolumeName, version: Version): string => `${volume} ${version}`;

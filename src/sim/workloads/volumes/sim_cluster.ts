@@ -33,7 +33,7 @@ export class SimCluster implements SequenceCluster, SimulatedFaults {
   readonly #share: SimulatedNode["backups"];
   #dump: DumpState = "works";
 
-  /** Starts the servers. It advances the virtual clock itself. */
+  /** Starts the servers, and advances the virtual clock until they are up. */
   static async start(sim: Simulation, setup: Setup): Promise<SimCluster> {
     if (setup.servers === 3) return new SimCluster(sim, setup, await fleet(sim, nodeOptions));
     return new SimCluster(sim, setup, [(await firstServer(sim, new SharedNetwork(sim), nodeOptions)).first]);
@@ -156,7 +156,7 @@ export class SimCluster implements SequenceCluster, SimulatedFaults {
     return node;
   }
 
-  /** Waits until the API responds, as a user would retry a command that fails during an election. */
+  /** Waits until the API responds. This imitates a user who retries a command during a leader election. */
   async #untilServing(): Promise<void> {
     for (let tries = 0; tries < 60; tries++) {
       if ((await this.wherry(["get", "namespace", "default"], { killAfterMs: 5000 })).code === 0) return;

@@ -45,9 +45,10 @@ export async function recreate(model: Model): Promise<void> {
   model.isInstalled = true;
 }
 
+/** A version of the application's data that can be restored from the trash. */
 interface UndeleteChoice {
   readonly version: Version;
-  /** One deletion for a namespace, or one for each claim. */
+  /** The trash entries to undelete: a single entry if the namespace was deleted, otherwise one entry per claim. */
   readonly deletions: readonly Deletion[];
 }
 
@@ -78,7 +79,7 @@ export async function undelete(model: Model, { pick, interrupt }: OperationOf<"u
   const needsId = app.replacementCount > 1 || model.removalCount > 1 || sameNameDeletions.length > 1;
   const change = app.allowVersions([version]);
   model.backups.unpin([version]);
-  // Claims are undeleted one by one, so the user stops the application first.
+  // Stop the application first, because the claims are undeleted one at a time and it must not see a mix of versions.
   const workload = `${setup.kind.toLowerCase()} db -n ${namespace}`;
   if (isInstalled && deletions.length > 1) {
     await user.runOrReport(`delete ${workload}`);

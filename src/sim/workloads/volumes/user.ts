@@ -21,6 +21,7 @@ const VolumeRow = z.object({
       copyAgeSeconds: z.number().optional(),
     })
     .optional(),
+  // A lock that keeps pods off the volume while its data is moved or replaced.
   hold: z.object({ message: z.string() }).optional(),
 });
 export type VolumeRow = z.infer<typeof VolumeRow>;
@@ -43,6 +44,10 @@ const Copy = z.object({
   ageMs: z.number().optional(),
 });
 const Snapshot = z.object({ name: z.string(), nodeName: z.string(), path: z.string() });
+/**
+ * `last` is the time of the last successful backup. `tried` is the time of the last attempt, and is set only if that
+ * attempt failed.
+ */
 const ScheduleState = z.object({ last: z.string().optional(), tried: z.string().optional() });
 
 const outputSchemas = {
@@ -56,7 +61,7 @@ const outputSchemas = {
 export interface RunOptions {
   readonly input?: string;
   readonly killAfterMs?: number | undefined;
-  /** A node on which the command should not run, if another node is up. */
+  /** A node to avoid. The command runs there only if no other node is up. */
   readonly avoid?: string | undefined;
 }
 
@@ -117,7 +122,9 @@ export class User {
     return (await this.#json(`volume snapshot list ${claim} -n ${namespace}`, outputSchemas.snapshots))?.snapshots;
   }
 
-  /** Returns the start time of the backup schedule's last finished attempt, or 0. */
+  /**
+   * Returns when the most recently finished scheduled backup started, even if it failed. Returns 0 if there is none.
+   */
   async lastAttemptMs(): Promise<number> {
     const state = (await this.#json("get configmap wherry-backup -n kube-system", outputSchemas.schedule))?.data;
     return Date.parse(state?.tried ?? state?.last ?? "") || 0;

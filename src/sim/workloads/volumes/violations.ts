@@ -1,6 +1,9 @@
 import { ViolationList } from "../sequences.ts";
 
-/** The invariants of the randomized volume tests. Scripts and tests depend on these names. */
+/**
+ * The invariants of the randomized volume tests. Each key names a violation, and its value states the rule that was
+ * broken. Scripts and tests depend on the keys.
+ */
 export const invariants = {
   "mixed-instants": "A running pod sees all of its volumes at one instant",
   "unexpected-data": "A pod starts on the last written data, or on data that a command was asked for",

@@ -11,6 +11,7 @@ import { failureOf, isTooLarge } from "./errors.ts";
 /** Keys that Wherry uses internally. The API server does not see them, because it lists only /registry/. */
 export const internalKeys = {
   election: "/wherry/leader",
+  // A marker key that is written to find out whether a watch has caught up (see watches.ts).
   fence: "/wherry/fence",
 } as const;
 
@@ -113,7 +114,7 @@ export class EtcdClient {
         this.checkOpen();
         const { error, retry, isTimeout, isUnreachable } = failureOf(cause, operation);
         if (isTimeout || isUnreachable) this.switchMember();
-        // Keep an earlier error, because it is more informative than a timeout.
+        // A timeout does not replace an earlier error, because the earlier error is more informative.
         if (failure === undefined || !isTimeout) failure = error;
         if (error.code === "Unavailable") this.#recordOutage(failure);
         else this.#endOutage();
@@ -137,7 +138,8 @@ export class EtcdClient {
     const { clock, log } = this.#options;
     const now = clock.monotonicMs();
     this.#outageSinceMs ??= now;
-    // Do not warn before etcd's first response (cluster ID 0), because the code that opens the store logs that wait.
+    // Do not warn before etcd's first response, while `clusterId` is still 0. `openEtcdStore` logs its own warning at
+    // startup.
     if (this.#isOutageLogged || this.clusterId === 0n || now - this.#outageSinceMs < outageWarningMs) return;
     this.#isOutageLogged = true;
     log.warn("etcd is not responding; requests wait for it and fail if they time out", { reason: error.message });
@@ -174,12 +176,12 @@ export class EtcdClient {
   }
 }
 
-/** The request size that every etcd server accepts. */
+/** Every etcd server accepts requests up to this size. */
 const safeRequestBytes = 256 * 1024;
 
 /**
- * Converts a "too large" error for a small request into an unknown outcome. In that case the response was too large,
- * not the request, so etcd may have applied the request.
+ * Converts a "too large" error to gRPC's Unknown code if the request was small. Such an error must refer to the
+ * response, so etcd may have applied the request. Other errors are returned unchanged.
  */
 function asUnknownOutcome(error: unknown, requestBytes: number): unknown {
   if (!(error instanceof GrpcError) || error.code !== grpcCodes.resourceExhausted) return error;

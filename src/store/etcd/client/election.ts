@@ -100,7 +100,8 @@ export class Election {
         : undefined;
     if (holder === undefined || lostSignal.aborted) return;
     this.lastTerm = Math.max(holder.createRevision, this.lastTerm);
-    // Compare leases, because an earlier attempt whose response was lost may have created the key.
+    // This server is the leader if the key has its lease. `response.succeeded` is not enough: an earlier attempt may
+    // have created the key even though its response was lost.
     if (holder.lease === lease) this.#setTerm(holder.createRevision);
     await this.#waitForChange(response.revision + 1, lostSignal);
     this.#setTerm(undefined);
@@ -121,7 +122,7 @@ export class Election {
   }
 }
 
-/** Wraps a transaction in a comparison that succeeds only while the election key of `term` exists. */
+/** Wraps a transaction so that it runs only if `term` is still the leader's term. */
 export function guardedByTerm(request: TxnRequest, term: number): TxnRequest {
   const { compare, success, failure } = request;
   return {
@@ -160,8 +161,8 @@ class HeldLease {
   }
 
   /**
-   * Extends the deadline after a renewal. Counting from when the request was sent is safe, because etcd cannot have
-   * reset the TTL any earlier.
+   * Extends the deadline after a renewal. The TTL is counted from the time the request was sent. etcd starts counting
+   * later, so the lease cannot expire before this deadline.
    */
   #extendDeadline(requestedAtMs: number): void {
     const { clock, ttlSeconds } = this.#options;

@@ -11,6 +11,7 @@ test("does not retry a write if Wherry's etcd server reports an unknown outcome"
     // The store's error for a proposal that was in flight when the leader was lost.
     const { code, message } = toEtcdError(new StoreError("Unavailable", "the leader was lost"), () => hasLeader);
     const { error, retry } = failureOf(serverError(code, message), "execute a transaction");
+    // "reads" means that only read-only or idempotent requests may be retried.
     expect([error.code, retry]).toEqual(["Unavailable", "reads"]);
   }
 });

@@ -7,7 +7,7 @@ export interface CallFailure {
   /**
    * Whether to retry:
    * - "always": the server certainly did not apply the request.
-   * - "reads": the outcome is unknown, so only repeatable requests may be retried.
+   * - "reads": the outcome is unknown, so only read-only or idempotent requests may be retried.
    * - "never": the result would be the same.
    */
   readonly retry: "always" | "reads" | "never";
@@ -24,7 +24,7 @@ const errorsByText: readonly (readonly [GrpcCode, string, StoreErrorCode])[] = [
   [grpcCodes.outOfRange, "too large lease TTL", "InvalidArgument"],
   [grpcCodes.resourceExhausted, "database space exceeded", "NoSpace"],
   [grpcCodes.resourceExhausted, "message larger than max", "TooLarge"],
-  // The text that Wherry's own etcd server uses (grpc/message_reader.ts).
+  // Part of the "message too large" error of Wherry's own etcd server (grpc/message_reader.ts).
   [grpcCodes.resourceExhausted, "are allowed", "TooLarge"],
   [grpcCodes.invalidArgument, "request is too large", "TooLarge"],
   [grpcCodes.invalidArgument, "key not found", "KeyNotFound"],
@@ -34,8 +34,8 @@ const errorsByText: readonly (readonly [GrpcCode, string, StoreErrorCode])[] = [
 ];
 
 /**
- * Error texts that mean etcd never proposed the request. "no leader" is not listed, because the previous leader may
- * have applied the request.
+ * Error texts with which etcd rejects a request before proposing it to Raft. "no leader" is not listed, because the
+ * previous leader may have applied the request.
  */
 const notProposedTexts = ["too many requests", "not leader", "not capable"];
 
@@ -61,7 +61,7 @@ export function failureOf(error: unknown, operation: string): CallFailure {
     };
   const { code, message } = error;
   const fail = (storeCode: StoreErrorCode, retry: CallFailure["retry"]): CallFailure => ({
-    // Skip one level of the cause chain, because the message already includes that error's text.
+    // Use `error.cause` instead of `error`, because the new message already includes the text of `error`.
     error: new StoreError(storeCode, `Cannot ${operation}: ${message}`, { cause: error.cause }),
     retry,
     isTimeout: code === grpcCodes.deadlineExceeded,

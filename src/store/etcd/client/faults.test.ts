@@ -54,6 +54,7 @@ async function open(endpoint: string, overrides: Partial<EtcdStoreOptions> = {})
   return store;
 }
 
+/** Returns the code of the StoreError that `work` throws, or "done" if it succeeds. */
 async function codeOf(work: Promise<unknown>): Promise<string> {
   try {
     await work;
@@ -96,6 +97,7 @@ function recordWatch(store: Store, startRevision: number) {
       ended: (reason) => reasons.push(reason),
     },
   );
+  // `reasons` holds the error that ended the watch, if any.
   return { batches, reasons, watch };
 }
 
@@ -119,7 +121,7 @@ describe.skipIf(Bun.which("etcd") === null)("The store on an etcd (needs etcd)",
       const { revision } = await writer.txn(txnOf(put(`k${at % 7}`, `${at}`), put("k", `${at}`), put("kx", `${at}`)));
       revisions.push(revision);
       if (at % 10 === 5) {
-        // Wait for events first, so that each cut interrupts an active stream.
+        // Wait for events first, so that each disconnection interrupts an active stream.
         await until(() => (watched.batches.at(-1)?.revision ?? 0) > (revisions[at - 8] ?? 0));
         proxy.cut();
       }
@@ -412,7 +414,7 @@ test.skipIf(Bun.which("etcd") === null)(
     cleanups.push(() => etcd.dispose());
     const store = await open(etcd.url, { statusIntervalMs: 50 });
     let code = "done";
-    // etcd checks its size only periodically.
+    // Keep writing until a write fails, because etcd checks its size only periodically.
     while (code === "done") code = await codeOf(store.txn(txnOf(put("k1", new Uint8Array(200_000)))));
     expect(code).toBe("NoSpace");
     await until(() => store.status().alarm === "NOSPACE");

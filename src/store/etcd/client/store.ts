@@ -35,7 +35,7 @@ export interface EtcdStoreOptions {
   readonly requestTimeoutMs?: number;
   /** How long to wait for etcd at startup. Default 30 s. */
   readonly startTimeoutMs?: number;
-  /** The TTL of the leader's lease, and so about how long it takes to replace a failed leader. Default 10. */
+  /** The TTL of the leader's lease. Replacing a failed leader takes about this long. Default 10. */
   readonly leaderTtlSeconds?: number;
   /**
    * The compaction interval, which is also the minimum history retained. Only the leader compacts. Default 5 minutes.
@@ -114,6 +114,7 @@ class EtcdStore implements Store {
       log,
       onHeader: (header) => client.recordHeader(header),
       switchMember: () => client.switchMember(),
+      // The fence key is a marker. When a watch receives its event, the watch has received all earlier events too.
       writeFence: async () => {
         const put = { key: keyOf(internalKeys.fence) };
         const { header } = await client.call(methods.put, put, { operation: "write the fence key", repeatable: true });
@@ -170,8 +171,8 @@ class EtcdStore implements Store {
 
   async txn(request: TxnRequest): Promise<TxnResponse> {
     const { term } = request;
-    // `guardedByTerm` compares the term with the election key's create revision. Without a leader, that key is missing
-    // and etcd reports revision 0, so term 0 would wrongly pass.
+    // Reject term 0 here, because `guardedByTerm` could accept it. That guard compares the term with the election key's
+    // create revision, which etcd reports as 0 while there is no leader.
     if (term !== undefined && term <= 0) throw staleTermError(term);
     const message = txnMessage(term === undefined ? request : guardedByTerm(request, term));
     const options = { operation: "execute a transaction", repeatable: isReadOnly(request) };

@@ -43,7 +43,10 @@ interface Watcher {
   bufferedEvents: WatchEvent[];
   /** Whether progress was requested and the fence key has not been written yet. */
   wantsProgress: boolean;
-  /** The revision of the fence write. Progress is reported once `nextRevision` exceeds it. */
+  /**
+   * The revision of the fence write, or Infinity if none is awaited. Progress is reported once `nextRevision` exceeds
+   * this revision.
+   */
   fenceRevision: number;
   isEnded: boolean;
 }
@@ -178,8 +181,9 @@ export class EtcdWatches {
     const filters = watcher.includesFenceKey
       ? []
       : [...(filter?.noPut ? (["NOPUT"] as const) : []), ...(filter?.noDelete ? (["NODELETE"] as const) : [])];
-    // If etcd was compacted to exactly the start revision, it may silently drop that revision's deletions (#18089).
-    // Starting one revision earlier makes etcd report the compaction instead.
+    // Start one revision early if the watch is resuming or needs previous values. If etcd was compacted to exactly the
+    // start revision, it may silently drop that revision's deletions (etcd #18089). The earlier start makes etcd report
+    // the compaction instead.
     const startsOneRevisionEarlier = watcher.wasRequested || previous === true;
     watcher.wasRequested = true;
     watcher.id = ++this.#lastId;
@@ -282,7 +286,8 @@ export class EtcdWatches {
         )
       )
         return;
-      // The watch was re-created from this point, so the remaining events will be sent again.
+      // If the ID has changed, `#deliver` re-created the watch. Stop here, because etcd will send the remaining events
+      // again.
       if (watcher.id !== response.watchId) return;
       at = end;
     }

@@ -1,4 +1,4 @@
-/** The lease, cluster and maintenance messages of etcd v3's rpc.proto, with the published names and numbers. */
+/** The lease, cluster and maintenance messages of etcd v3's rpc.proto, with the same field names and numbers. */
 
 import {
   bigInt64,

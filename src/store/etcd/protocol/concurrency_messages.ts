@@ -1,4 +1,4 @@
-/** The messages of v3lock.proto, v3election.proto and health.proto, with the published names and numbers. */
+/** The messages of v3lock.proto, v3election.proto and health.proto, with the same field names and numbers. */
 
 import { bigInt64, bytes, enumeration, int64, message, nested, string } from "../../../protocols/protobuf/schema.ts";
 import { keyValue, responseHeader } from "./kv_messages.ts";

@@ -1,4 +1,7 @@
-/** The messages of etcd v3's kv.proto, and of KV and Watch in rpc.proto, with the published names and numbers. */
+/**
+ * The messages of etcd v3's kv.proto, and those of the KV and Watch services in rpc.proto. Field names and numbers
+ * match those files.
+ */
 import {
   bigInt64,
   bigUint64,
@@ -36,6 +39,8 @@ export const keyValue = message(
     value: bytes(5),
     lease: bigInt64(6),
   },
+  // A hand-written encoder for speed, because one response can hold many KeyValues. Encoders write fields in reverse
+  // order.
   (writer, kv) => {
     fieldWriters.bigInt64(writer, 6, kv.lease);
     fieldWriters.bytes(writer, 5, kv.value);
@@ -112,7 +117,7 @@ export const compare = message("Compare", {
 
 /**
  * One operation of a transaction. Exactly one field is set. The transaction types are written by hand, because nested
- * transactions make them recursive.
+ * transactions make them recursive. The encoder accepts the `...Input` types, and the decoder returns the others.
  */
 export interface RequestOp {
   readonly requestRange?: Decoded<typeof rangeRequest> | undefined;

@@ -149,7 +149,7 @@ const chunkBytes = 64 * 1024;
 
 /**
  * Streams a Wherry backup, then zeros up to the next full sector, then the SHA-256 of all those bytes. The total size
- * is unknown, so `remainingBytes` is always 0.
+ * is not known in advance, so the responses leave etcd's `remainingBytes` field at 0.
  */
 async function sendBackup(
   store: ClusterStore,

@@ -93,8 +93,8 @@ async function acquire(
   const prefix = prefixOf(name);
   const key = Buffer.concat([prefix.key, Buffer.from(lease.toString(16))]);
   const { own: ownKv, isHeld } = await enqueue(store, prefix, key, lease, value);
-  // If an earlier call already acquired the lock, return now. Continuing would be unsafe, because the catch block below
-  // deletes the key and so releases the lock.
+  // Return now if an earlier call with the same lease already acquired the lock. Otherwise, cancelling this call would
+  // reach the catch block below and release that lock.
   if (isHeld) return ownKv;
   try {
     await waitUntilOldest(store, prefix, ownKv, cancellation.signal);

@@ -20,6 +20,7 @@ const put = (key: string, value: string, more: Partial<Encodable<typeof messages
   callUnary(etcdServer, methods.put, { key: bytes(key), value: bytes(value), ...more });
 const get = (key: string, more: Partial<Encodable<typeof messages.rangeRequest>> = {}) =>
   callUnary(etcdServer, methods.range, { key: bytes(key), ...more });
+/** Selects all keys under a prefix that ends in "/", because "0" is the next character after "/". */
 const prefixRangeEnd = (prefix: string) => ({ rangeEnd: bytes(`${prefix.slice(0, -1)}0`) });
 const keys = (kvs: readonly { readonly key: Uint8Array }[]) => kvs.map(({ key }) => text(key));
 

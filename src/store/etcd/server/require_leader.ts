@@ -12,17 +12,17 @@ import { etcdError } from "../protocol/errors.ts";
 /** A client sets this header to "true" to avoid partitioned members (etcd's `clientv3.WithRequireLeader`). */
 const leaderHeader = "hasleader";
 /**
- * A stream that requires a leader ends after this many consecutive checks find no leader, as in etcd. Unlike in etcd,
- * new streams get the same grace period. When a member is killed, its clients reconnect during the resulting election,
- * and etcd's client would treat an immediate rejection as the end of the watch.
+ * A stream that requires a leader is ended after this many consecutive checks without a leader, as in etcd. etcd also
+ * rejects new streams immediately, but this server gives them the same grace period. The reason is that the clients of
+ * a killed leader reconnect during the election, and etcd's client would give up its watch if it were rejected.
  */
 const maxLeaderlessChecks = 3;
 const checkIntervalMs = 1000;
 
 /**
- * Wraps `methods` so that calls that require a leader fail with "etcdserver: no leader" while there is none. Unary
- * calls fail at once, and streams after a few seconds. Otherwise a watch on a partitioned member would stay silent, and
- * its client would not switch to another member.
+ * Enforces the require-leader header on `methods`. While there is no leader, a call with this header fails with
+ * "etcdserver: no leader". Unary calls fail at once, and streams fail after a few seconds. Otherwise a watch on a
+ * partitioned member would stay silent, and its client would not switch to another member.
  */
 export function withRequireLeader(methods: GrpcMethods, hasLeader: () => boolean, clock: Clock): GrpcMethods {
   const streams = new LeaderStreams(hasLeader, clock);

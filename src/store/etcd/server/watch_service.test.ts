@@ -27,6 +27,7 @@ const put = async (key: string, value: string) => {
   return header?.revision ?? 0;
 };
 const remove = (key: string) => callUnary(etcdServer, methods.deleteRange, { key: bytes(key) });
+/** Selects all keys under a prefix that ends in "/", because "0" is the next character after "/". */
 const prefixRange = (prefix: string) => ({ key: bytes(prefix), rangeEnd: bytes(`${prefix.slice(0, -1)}0`) });
 const eventsOf = (response: WatchResponse) =>
   response.events.map(({ type, kv, prevKv }) =>
@@ -110,6 +111,7 @@ describe("Watch", () => {
     stream.send({ createRequest: { key: bytes("a"), watchId: 7 } });
     expect(await stream.next()).toMatchObject({ watchId: 7, created: true });
     stream.send({ createRequest: { key: bytes("a"), watchId: 7 } });
+    // As in etcd, watch ID -1 marks a response that belongs to no single watch.
     expect(await stream.next()).toMatchObject({
       watchId: -1,
       created: true,

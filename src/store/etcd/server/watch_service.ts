@@ -3,9 +3,10 @@
  *
  * - A watch delivers each change once, in revision order. All changes of a revision are in one response, unless the
  *   client accepts fragments.
- * - A slow client uses no extra memory. While its queue is long, its watches that have new events are cancelled in the
- *   store. They resume from the same revision once the client has caught up. If that revision has been compacted
+ * - A slow client uses no extra memory. While too many bytes are queued for it, any watch that gets new events is
+ *   paused. The watch resumes from the same revision once the client has caught up. If that revision has been compacted
  *   meanwhile, the watch is cancelled, as in etcd.
+ * - Watch ID -1 marks a response that belongs to no single watch, as in etcd.
  */
 import { Buffer } from "node:buffer";
 import type { Clock, Timer } from "../../../env/clock.ts";

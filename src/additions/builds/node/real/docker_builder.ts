@@ -1,4 +1,7 @@
-/** Runs a builder as a container of the host's Docker, with the host's own programs mounted into it. */
+/**
+ * Runs the builder, a temporary container with its own Docker daemon, on the host's Docker. The host's binaries are
+ * mounted into the container.
+ */
 import { createHash } from "node:crypto";
 import { existsSync, readFileSync, realpathSync } from "node:fs";
 import { z } from "zod";
@@ -43,7 +46,10 @@ const hostPaths = [
 const requiredPrograms = ["dockerd", "containerd", "runc", "nft", "tar", "ionice"];
 const maxProcesses = 4096;
 const daemonPollMs = 50;
-/** The daemon copies the entire image before it responds, with the lowest CPU and I/O weights. */
+/**
+ * The timeout for exporting the built image. It is long because the builder's daemon runs at the lowest CPU and I/O
+ * priority, and copies the entire image before it responds.
+ */
 const exportTimeoutMs = 3_600_000;
 const maxErrorLength = 2000;
 
@@ -80,7 +86,10 @@ class DockerBuilder implements Builder {
   readonly #clock: Clock;
   readonly #hostDaemon: DockerConnection;
   readonly #processes: DockerProcesses;
-  /** A node always uses the same container name, so two daemons can never use one cache. */
+  /**
+   * The container's name. It is the same for every build on this node, so that two builders can never run at once and
+   * share a cache.
+   */
   readonly #name: string;
   readonly #removalController = new AbortController();
   readonly #startedAtMs: number;
@@ -149,7 +158,7 @@ class DockerBuilder implements Builder {
       for await (const { bytes } of output)
         this.#output = (this.#output + Buffer.from(bytes).toString()).slice(-maxErrorLength);
     } catch {
-      // A lost connection also closes the builder's standard input, so the builder exits.
+      // Treat a lost connection as an exit: it closes the builder's standard input, which makes the builder exit.
     }
     this.#hasExited = true;
   }
@@ -185,7 +194,10 @@ class DockerBuilder implements Builder {
     }
   }
 
-  /** The builder's daemon. Its socket is reached through /proc, so that no directory of the host is needed. */
+  /**
+   * The builder's daemon. Its socket is reached through /proc, so that no host directory has to be mounted for the
+   * socket.
+   */
   get #daemon(): DockerConnection {
     this.#connection ??= new DockerConnection(`unix:///proc/${this.#pid}/root${daemonSocket}`, this.#clock);
     return this.#connection;
@@ -243,7 +255,7 @@ class DockerBuilder implements Builder {
     await prune("/build/prune", { all: true, "keep-storage": keepBytes, "reserved-space": keepBytes });
   }
 
-  /** Reads Docker's events, because they outlive the container. */
+  /** Looks for an OOM event in Docker's event log, because the container itself may already be gone. */
   async wasOomKilled(): Promise<boolean> {
     const [since, until] = [this.#startedAtMs, this.#clock.now()].map((ms) => (ms / 1000).toFixed(3));
     const query = { since, until, filters: { container: [this.#id], event: ["oom"] } };

@@ -13,6 +13,7 @@ export interface Resource {
 
 const groupVersionByType: Readonly<Record<string, string>> = { pod: "v1", job: "batch/v1", cronjob: "batch/v1" };
 
+/** Returns the API resource for a workload's lower-case kind, such as "deployment". */
 export const resourceOf = (typeName: string): Resource => ({
   groupVersion: groupVersionByType[typeName] ?? "apps/v1",
   plural: `${typeName}s`,
@@ -55,7 +56,8 @@ const extraVerbs: Readonly<Record<string, readonly Verb[]>> = {
 };
 
 /**
- * Returns the actions that the console offers for a resource. `served` lists the API verbs that the resource supports.
+ * Returns the actions that the console offers for a resource. `apiVerbs` lists the API verbs that the resource
+ * supports.
  */
 export function verbsOf(resource: Resource, served: readonly string[]): Verb[] {
   const patches: readonly Verb[] = served.includes("patch")

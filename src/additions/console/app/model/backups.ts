@@ -3,8 +3,9 @@ import { command } from "../../../diagnosis/command_text.ts";
 import type { BackupsOverview, ScheduleSummary } from "../../../wherry_api/storage/data_api.ts";
 
 /**
- * Returns the colour for the overall state of the backups. It is "info" until the first scheduled backup has finished,
- * because a backup in progress may not contain the volume data yet.
+ * Returns the status colour for the backups as a whole. `last` is the time of the last successful scheduled backup.
+ * Until one has succeeded, the colour is "info" rather than "good", because a running backup may still lack its volume
+ * data.
  */
 export function backupsTone({ problems, warnings, last, backups }: BackupsOverview) {
   if (problems.length > 0) return "bad";
@@ -13,6 +14,10 @@ export function backupsTone({ problems, warnings, last, backups }: BackupsOvervi
   return warnings.length > 0 ? "warning" : "good";
 }
 
+/**
+ * Returns the command that restores the cluster from the destination `to`. The command includes `keyFile` if the
+ * backups are encrypted for age public keys (`recipients`).
+ */
 export function clusterRestoreCommand({ to, recipients }: ScheduleSummary, keyFile: string): string {
   return command(["up", "--restore", to, ...(recipients === undefined ? [] : ["--restore-identity", keyFile])]);
 }

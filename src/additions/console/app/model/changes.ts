@@ -12,10 +12,10 @@ import { strings } from "../strings.ts";
 export interface ObjectChange {
   /** The kind and name, such as "Deployment web". */
   readonly object: string;
-  /** The user, or the tool if the user is unknown. */
+  /** The user who made the change. If the user is unknown, this is the tool that was used. */
   readonly by: string;
   readonly isUser: boolean;
-  /** The time of the change. Undefined for a change through the scale subresource. */
+  /** The time of the change. Undefined for a change through the scale subresource, which records no time. */
   readonly at: string | undefined;
   /** The changed fields. Empty if the change created the object. */
   readonly fields: readonly string[];
@@ -65,7 +65,7 @@ function managedChanges({ kind, metadata }: ManagedObject): ObjectChange[] {
     const user = /^(.+) \((console|deploy)\)$/.exec(manager)?.[1];
     return {
       object: `${kind} ${metadata.name}`,
-      // The wherry CLI uses kubectl's manager names.
+      // Show kubectl's field managers as "command line", because the wherry CLI uses the same manager names.
       by: user ?? (/^kubectl\b/.test(manager) ? strings.attachments.commandLine : manager),
       isUser: user !== undefined,
       at: time ?? undefined,

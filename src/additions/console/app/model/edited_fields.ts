@@ -1,6 +1,6 @@
 /**
- * Helpers that let a form send only the fields that the user edited, so that it does not undo changes that other
- * clients made while it was open. The functions here are pure.
+ * Helpers for submitting only the edited fields of a form. Submitting every field would undo any changes that other
+ * clients made while the form was open. The functions here are pure.
  */
 
 /** The fields of `current` that differ from `initial`. */

@@ -1,5 +1,9 @@
-/** The UI strings of the YAML editor, which the first page does not load. */
+/**
+ * The UI strings of the YAML editor. They are separate from the other strings to keep the console's initial download
+ * small.
+ */
 export const editorStrings = {
+  // The heading for each validation state: "fine" means valid, and "wrong" means invalid.
   states: { checking: "Checking...", fine: "The manifest is valid.", wrong: "The manifest is invalid" },
   line: (line: number) => `Line ${line}:`,
   keys: "Press Ctrl+Space for suggestions. To leave the editor, press Escape and then Tab.",

@@ -8,6 +8,7 @@ import { legacyForecastPath } from "../../../wherry_api/metrics/forecast.ts";
 import { closedRoutesPath } from "../../../wherry_api/networking/closed_route.ts";
 import { pathOf, withoutQuorum } from "./paths.ts";
 
+/** Lists the Raft members of the cluster's store. */
 export const membersPath = "/wherry/v1/members";
 export const backupStatePath = withoutQuorum(pathOf("v1", "configmaps", "kube-system", "wherry-backup"));
 export const mountFailuresPath = `/api/v1/events?fieldSelector=${encodeURIComponent(mountFailureSelector)}`;
@@ -26,7 +27,10 @@ export const firstRequests = (): string[] => [
   ),
   backupStatePath,
   mountFailuresPath,
+  // Disk usage forecasts. The legacy path works with servers of earlier releases too.
   legacyForecastPath,
+  // The Ingresses that return 503 because their access control cannot be enforced.
   closedRoutesPath,
+  // The Git repositories that apps are deployed from.
   sourcesPath,
 ];

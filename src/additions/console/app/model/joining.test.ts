@@ -10,6 +10,7 @@ test("a token is listed with its roles and without its secret", () => {
   };
   const expiresAt = "2027-01-01T00:00:00Z";
   expect(summary("agent")).toEqual({ id: "abc123", roles: ["agent"], expiresAt, description: "Küche" });
+  // A token without a role allows all three: agent, server and witness.
   expect(summary()?.roles).toHaveLength(3);
   expect(tokenSummary({ "token-id": btoa("abc123") })).toBeUndefined();
 });
@@ -18,6 +19,7 @@ test("a node joins through a connected server, not through the console's hostnam
   const member = (url: string, connected: boolean) =>
     ({ id: url, name: url, role: "voter", isLeader: false, connected, clientUrls: [url] }) as const;
   const members = [member("https://a:6443", false), member("https://b:6443", true), member("https://c:6443", true)];
+  // `tolerates` is the number of members that can fail before quorum is lost.
   const cluster = { members, tolerates: 0, hasQuorum: true };
   expect(serverUrl(cluster, "https://console.example.com")).toBe("https://b:6443");
   expect(serverUrl(cluster, "https://c:6443")).toBe("https://c:6443");

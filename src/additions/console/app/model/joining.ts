@@ -2,6 +2,10 @@
 import type { JoinRole } from "../../../wherry_api/cluster/bootstrap_token.ts";
 import type { Members } from "./members.ts";
 
+/**
+ * An agent is a worker node, and a server is a control-plane node. A witness is a Raft member that helps to form a
+ * quorum but runs no pods.
+ */
 export const roles: readonly JoinRole[] = ["agent", "server", "witness"];
 
 export function joinCommand(role: JoinRole, server: string, token: string): string {
@@ -10,8 +14,8 @@ export function joinCommand(role: JoinRole, server: string, token: string): stri
 }
 
 /**
- * Returns the URL of a connected server for the join command. The page's origin may be a tunnel or an Ingress, so it is
- * used only if it matches a server's URL, or as a last resort.
+ * Returns the URL of a connected server for the join command. The page's origin is preferred if it is such a URL. Any
+ * other origin may be a tunnel or an Ingress, and is used only if no server URL is known.
  */
 export function serverUrl(members: Members | undefined, origin: string): string {
   const urls = (members?.members ?? []).flatMap(({ connected, clientUrls = [] }) => (connected ? clientUrls : []));

@@ -56,8 +56,8 @@ export class LogLines {
 }
 
 /**
- * Parses a line of a log that was requested with `timestamps=true`. `time` can be sorted as a string. Returns undefined
- * for a line without a timestamp, which is a message from the server.
+ * Splits a log line (requested with `timestamps=true`) into its time and text. `time` can be sorted as a string.
+ * Returns undefined if the line has no timestamp. Such lines come from the server, not from the container.
  */
 export function parseTimestamp(line: string): { readonly time: string; readonly text: string } | undefined {
   const [timestampPrefix, seconds, fraction = ""] = /^(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d)(?:\.(\d+))?Z ?/.exec(line) ?? [];

@@ -19,7 +19,7 @@ export function withoutManagers(object: Json): Json {
   return {
     apiVersion,
     kind,
-    // Fixes the position of `metadata` in the key order.
+    // This placeholder makes `metadata` the third key. Its value is set below.
     ...{ metadata: undefined },
     ...rest,
     metadata,

@@ -8,8 +8,9 @@ export interface Members {
     readonly connected: boolean;
     readonly clientUrls?: readonly string[];
     readonly roundTripMs?: number;
+    /** When the member became unreachable. */
     readonly missingSince?: string;
-    /** The member's store directory, if its disk is full. */
+    /** Set only if the member's disk is full. The value is the path of its store directory. */
     readonly fullDisk?: string;
   }[];
   /** How many more members can fail before the cluster loses quorum. */

@@ -1,4 +1,4 @@
-/** Builds the input of an app's diagnosis from the objects that the page has loaded. */
+/** Builds an `Observation`, the input for diagnosing an app's problems, from the objects that the page has loaded. */
 
 import type { Event } from "../../../../kinds/core/event_versions.ts";
 import type { Node } from "../../../../kinds/core/node.ts";
@@ -8,8 +8,11 @@ import type { Observed } from "../../../../kinds/kind.ts";
 import type { Observation } from "../../../diagnosis/observation.ts";
 import type { App } from "./apps.ts";
 
+/** Further inputs for the diagnosis. `sources` are the Git repositories that apps are deployed from. */
 export interface RelatedObjects extends Pick<Observation, "tlsSecrets" | "sources"> {
+  /** The target ports on which pods do not accept connections. */
   readonly closedPorts?: Observation["closedPorts"] | undefined;
+  /** The Ingresses that return 503 because their access control cannot be enforced. */
   readonly closedRoutes?: Observation["closedRoutes"] | undefined;
   readonly events: readonly Observed<Event>[];
   /** Past events, from Wherry's event history. */

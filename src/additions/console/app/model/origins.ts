@@ -35,8 +35,9 @@ export function originOf({ sources, records }: Origins, app: ObjectId): Origin {
 }
 
 /**
- * Finds the saved set of manifests that lists any of the apps, and returns its name if there is exactly one. `objects`
- * is not trusted, because it may have been edited by hand.
+ * Returns the name of the manifest set that contains any of the apps. Each set holds the manifests that an earlier
+ * deploy saved. Returns undefined if no set or several sets match. A set's `objects` may be malformed, because users
+ * can edit it by hand.
  */
 export function savedNameOf(
   savedSets: readonly { readonly name: string | undefined; readonly objects: unknown }[],

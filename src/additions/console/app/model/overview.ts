@@ -16,12 +16,14 @@ import { forecastFindings } from "./metrics/forecast.ts";
 export interface OverviewInput {
   readonly snapshot: ClusterSnapshot;
   /**
-   * The cluster's apps. Undefined if one of the workload lists could not be read, because apps would then seem to have
-   * no pods.
+   * The cluster's apps. Undefined if any workload list could not be read, because incomplete data would make apps
+   * appear to have no pods.
    */
   readonly apps: readonly ClusterApp[] | undefined;
   readonly objects: Pick<ClusterObjects, "services" | "ingresses">;
+  /** The Ingresses that return 503 because their access control cannot be enforced. */
   readonly closedRoutes: readonly ClosedRoute[];
+  /** The Git repositories that apps are deployed from. */
   readonly sources: readonly Source[];
   readonly forecast: Pick<Forecast, "nodes"> | undefined;
 }
@@ -40,7 +42,10 @@ export function overviewFindings(input: OverviewInput): Finding[] {
 
 const maxHeadlineLength = 100;
 
-/** Splits a long finding at its first colon. A leading "the" or "a" is capitalised, but an object's name is not. */
+/**
+ * Splits a long finding at a colon into a headline and details. The first word is capitalised only if it is "the" or
+ * "a", because any other word may be an object's name.
+ */
 export function headlineOf({ finding }: Pick<Finding, "finding">): readonly [headline: string, detail?: string] {
   const text = finding.replace(/^(the|a) /, (article) => article.charAt(0).toUpperCase() + article.slice(1));
   const end = text.indexOf(": ", 20) + 1;
@@ -53,7 +58,9 @@ export interface NextStep {
   readonly route: readonly string[];
 }
 
-/** The console's page for acting on a finding, if there is one. */
+/**
+ * Returns the console page on which the user can act on a finding, if there is one. `about` names the affected object.
+ */
 export function nextStepOf({ id, about = "", command }: Finding): NextStep | undefined {
   const [namespace = "", name = ""] = about.split("/");
   const typeName = /^wherry why (\w+)\//.exec(command)?.[1];

@@ -10,5 +10,8 @@ export function pathOf(apiVersion: string, plural: string, namespace: string | u
 
 export const withQuery = (path: string, query: string) => `${path}${path.includes("?") ? "&" : "?"}${query}`;
 
-/** Makes a request read from the server's local copy of the store, so that it also works without quorum. */
+/**
+ * Adds `resourceVersion=0` to the path. The server then reads its local copy of the store, which works even without
+ * quorum.
+ */
 export const withoutQuorum = (path: string) => withQuery(path, "resourceVersion=0");

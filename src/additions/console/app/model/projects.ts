@@ -1,4 +1,7 @@
-/** Groups apps into projects. The functions here are pure. */
+/**
+ * Groups apps into projects. A project is a Compose project, a Helm release, or the apps that share a part-of label.
+ * All other apps are grouped by namespace. The functions here are pure.
+ */
 import type { ObjectRef } from "../../../deploy/manifest.ts";
 import { composeProjectLabel } from "../../../wherry_api/deploy/compose_label.ts";
 import { resourceOf } from "./actions.ts";

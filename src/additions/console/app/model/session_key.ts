@@ -4,13 +4,15 @@
  */
 
 /**
- * The name of the localStorage item that holds the key. localStorage is separate for each port and shared by all tabs.
+ * The name of the localStorage item that holds the session key. All tabs of the console share localStorage. Unlike a
+ * cookie, it is not visible to other ports of the same host.
  */
 export const keyItem = "wherry-session-key";
 
 export const keyHeader = "x-wherry-console";
 
 /**
- * The prefix of the WebSocket subprotocol that carries the key, because a browser cannot set headers on a WebSocket.
+ * The session key is appended to this prefix and sent as a WebSocket subprotocol, because a browser cannot set headers
+ * on a WebSocket.
  */
 export const keyProtocol = "wherry-session-key.";

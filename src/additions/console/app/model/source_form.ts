@@ -23,6 +23,7 @@ export const emptyForm = {
   ...domainFormOf({}),
   prune: false,
   autoRollback: true,
+  // Whether to also build the Compose services that have both `image` and `build`.
   buildsNamedImages: true,
   keepCredentials: false,
 };
@@ -51,7 +52,10 @@ export function credentialsFor(url: string): readonly (keyof Credentials)[] {
   return /^\s*http:\/\//i.test(url) ? ["username", "token"] : ["username", "token", "ca"];
 }
 
-/** Parses lines of NAME=value, as in a .env file but without substitution. A line NAME- removes a variable. */
+/**
+ * Parses lines of `NAME=value`, as in a .env file but without substitution. A name with a trailing hyphen (`NAME-`)
+ * yields null, which removes the variable.
+ */
 export function parseVariables(text: string): Record<string, string | null> {
   const lines = text.split("\n").map((line, index) => [line.trim(), index + 1] as const);
   return Object.fromEntries(
@@ -100,8 +104,8 @@ export function changeOf(form: SourceForm, initial: SourceForm): SourceChange {
 }
 
 /**
- * Builds the request that adds a source. `values` holds what the user entered for each variable that the repository's
- * files use. A non-empty value overrides the same variable in `form.variables`.
+ * Builds the request that adds a source. The page has a separate input for each variable in the repository's files, and
+ * `enteredValues` holds their contents. A non-empty value overrides the same variable in `form.variables`.
  */
 export function newSourceOf(
   form: SourceForm,

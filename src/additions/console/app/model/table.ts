@@ -17,7 +17,7 @@ export interface Row {
 }
 
 export interface Order {
-  /** The index of a cell, or -1 for the namespace. */
+  /** The index of the column to sort by. -1 is the Namespace column, which the console adds to the table. */
   readonly column: number;
   readonly isDescending: boolean;
 }
@@ -42,7 +42,7 @@ export function cellOf(
   return ageOf(metadata.creationTimestamp, Math.max(nowMs, Date.parse(metadata.creationTimestamp ?? "") || 0));
 }
 
-/** Created on first use, because it is slow and the first page does not need it. */
+/** The collator is slow to construct, so it is created on first use rather than when the console loads. */
 let cachedCollator: Intl.Collator | undefined;
 const collator = () => (cachedCollator ??= new Intl.Collator("en", { numeric: true }));
 

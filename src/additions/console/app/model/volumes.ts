@@ -25,6 +25,10 @@ export function backupRating({ lastGoodBackup, lastBackupResult }: VolumeSummary
   return { tone: isRecent ? "good" : "warning", text: age };
 }
 
+/**
+ * Rates the volume's replica, which is a copy on a standby node. The state "Fencing" means that a failover is waiting
+ * for the old node to stop writing.
+ */
 export function replicaRating({ replication }: VolumeSummary): Rating {
   if (replication === undefined) return { tone: "neutral", text: "Not replicated" };
   const { state, standby, copyAgeSeconds } = replication;
@@ -43,6 +47,7 @@ export function usesVolume(
   if (app.namespace !== namespace || name === undefined) return false;
   const podVolumes = [app.template, ...app.pods.map(({ spec }) => spec)].flatMap(({ volumes = [] }) => volumes);
   if (podVolumes.some(({ persistentVolumeClaim }) => persistentVolumeClaim?.claimName === name)) return true;
+  // A PVC that was created for an image's VOLUME instruction does not appear in the pod spec.
   const claim = claims.find(({ metadata }) => metadata.namespace === namespace && metadata.name === name);
   return claim !== undefined && isImageVolumeOf(claim.metadata, app.metadata);
 }

@@ -5,7 +5,7 @@ interface FieldProps {
   readonly label: string;
   readonly hint?: ComponentChildren;
   readonly error?: string | undefined;
-  /** Usually one input, select or textarea. Any other content is wrapped in the label. */
+  /** Usually a single `<input>`, `<select>` or `<textarea>`. Any other content is rendered inside the `<label>`. */
   readonly children: ComponentChildren;
 }
 

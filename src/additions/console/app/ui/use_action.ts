@@ -8,7 +8,7 @@ export interface RunningAction {
    */
   readonly run: (action: () => Promise<unknown>) => Promise<boolean>;
   readonly isBusy: boolean;
-  /** The last run's error, for `<Failure>`. */
+  /** The error of the last run, which the `<Failure>` component can display. */
   readonly failure: ApiFailure | undefined;
 }
 

@@ -103,6 +103,7 @@ function ProjectHeader({ project, origins }: { readonly project: Project; readon
 interface RowProps {
   readonly app: App;
   readonly usage: Usage | undefined;
+  /** True if the app was removed from the deployed files but still exists in the cluster. */
   readonly isOrphan: boolean;
 }
 

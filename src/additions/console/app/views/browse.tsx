@@ -77,6 +77,7 @@ function KindTable({ kind, namespace, filter, selector, nowMs }: KindTableProps)
     "table",
   );
   const showsNamespace = kind.isNamespaced && namespace === undefined;
+  // The column index -1 stands for the Namespace column, which is not part of the server's table.
   const [order, setOrder] = useState<Order>({ column: showsNamespace ? -1 : 0, isDescending: false });
   const [selectedKeys, setSelectedKeys] = useState<ReadonlySet<string>>(new Set());
   const rows = useMemo(() => rowsOf(items, columns, filter, order), [items, columns, filter, order]);

@@ -26,6 +26,7 @@ export interface EditorProps {
 }
 
 interface ValidationResult {
+  /** "fine" means valid and "wrong" means invalid. The value is also used as a CSS class. */
   readonly state: "checking" | "fine" | "wrong";
   readonly problems: readonly (Problem & { readonly line: number })[];
 }

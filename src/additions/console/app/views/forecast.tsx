@@ -20,7 +20,7 @@ const timeUntilFullText = (days: number | undefined) =>
       ? texts.notGrowing
       : texts.within(strings.days(days));
 
-/** The earliest certificate expiry, and the first disk to fill up. */
+/** Shows the time until the next certificate expires, and the time until the first disk is full. */
 export function ForecastStats({ forecast: { nodes, certificates }, nowMs }: ForecastProps) {
   const days = nodes.flatMap(({ disks }) => disks.flatMap((disk) => daysUntilFull(disk) ?? []));
   const minDaysUntilFull = days.length === 0 ? undefined : Math.min(...days);
@@ -35,7 +35,10 @@ export function ForecastStats({ forecast: { nodes, certificates }, nowMs }: Fore
   );
 }
 
-/** Tables of all disks with their growth forecast, and of all certificates with their expiry. */
+/**
+ * Shows a table of disks with their growth forecast, and a table of certificates with their expiry. `silentNodes` are
+ * the nodes that returned no data.
+ */
 export function ForecastTables({ forecast: { nodes, silent: silentNodes, certificates }, nowMs }: ForecastProps) {
   const [shownCertificates, showMoreButton] = useShowMore(
     certificates.toSorted((a, b) => a.notAfterMs - b.notAfterMs),

@@ -26,6 +26,7 @@ import { Findings, Verdict } from "./findings.tsx";
 import { ForecastStats, ForecastTables } from "./forecast.tsx";
 
 const { home: texts } = strings;
+/** The ConfigMap with the backup status of items other than volumes: host paths, database dumps and local images. */
 const itemStatusPath = pathOf("v1", "configmaps", itemStatusObject.namespace, itemStatusObject.name);
 
 /** The overview: whether the cluster is healthy, what is wrong, and then the apps and disks. */
@@ -78,6 +79,7 @@ export function Home({ cluster, members, nowMs }: ViewProps) {
     snapshot,
     apps: cluster.failure === undefined ? cluster.apps : undefined,
     objects: cluster.objects,
+    // The Ingresses that return 503 because their access control cannot be enforced.
     closedRoutes: cluster.checks.closedRoutes ?? [],
     sources: sources.value?.items ?? [],
     forecast,
@@ -89,6 +91,7 @@ export function Home({ cluster, members, nowMs }: ViewProps) {
     [claims, volumes].every(({ loaded, failure }) => loaded || failure !== undefined) &&
     (!backsUpVolumes || [itemStatusPoll, namespaces].every(({ value, failure }) => (value ?? failure) !== undefined)) &&
     cluster.isChecked &&
+    // Status 0 means that the server is unreachable.
     members.failure?.status !== 0;
   const activeApps = cluster.apps.filter(({ health }) => health !== "idle");
   // Count an unreachable server as not ready, because without quorum its Node status cannot be updated.

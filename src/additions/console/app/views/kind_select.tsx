@@ -12,7 +12,7 @@ export function useKinds() {
 }
 
 interface KindSelectProps {
-  /** Choosing a kind opens #/ROUTE/API_VERSION/PLURAL. */
+  /** The name of the route to navigate to. Selecting a kind opens #/ROUTE/API_VERSION/PLURAL. */
   readonly route: string;
   readonly kinds: readonly ServedKind[];
   /** The selected kind's apiVersion, such as "v1" or "apps/v1". */

@@ -7,7 +7,7 @@ import { keyItem } from "../model/session_key.ts";
 import { strings } from "../strings.ts";
 import { Icon } from "../ui/index.ts";
 
-/** The OIDC issuer that users can sign in with, which the server writes into the page. */
+/** The host of the OIDC issuer, or "" if there is none. The server writes it into the page. */
 const issuer = decodeURIComponent(document.querySelector<HTMLMetaElement>("meta[name=issuer]")?.content ?? "");
 
 const failureMessages: Readonly<Record<OidcFailure, string>> = strings.signIn.failures;
@@ -68,7 +68,10 @@ export function SignIn({
   );
 }
 
-/** A random ID for this page load. The server lets the same page use a sign-in code again if the response was lost. */
+/**
+ * A random ID for this page load. A sign-in code normally works once, but the server accepts a retry with the same ID,
+ * in case the first response was lost.
+ */
 const pageId = crypto.randomUUID();
 
 /** Signs in with a token, or with the one-time code from a sign-in link. Throws ApiFailure. */

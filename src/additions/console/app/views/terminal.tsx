@@ -17,7 +17,7 @@ interface ShellProps {
 const protocol = "v5.channel.k8s.io";
 /** The channels of the Kubernetes streaming protocol. */
 const [stdin, stdout, stderr, statusChannel, resizeChannel] = [0, 1, 2, 3, 4];
-/** The command that starts the shell. It uses bash if the image has it. */
+/** The command that starts the shell. It prefers bash and falls back to sh. */
 const startShellScript = "command -v bash >/dev/null && exec bash || exec sh";
 
 /** A shell in a container, in the browser. */

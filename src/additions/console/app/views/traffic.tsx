@@ -20,7 +20,7 @@ export const keyOfApp = ({ kind, namespace, name }: App) => keyOf({ kind, namesp
 
 /** Traffic between apps, as a graph and as a table. */
 export function Traffic({ apps, chosen, choose }: TrafficProps) {
-  // In the response, `calls` lists the traffic flows, and `silent` lists the nodes that returned no data.
+  // In the response, `calls` lists the traffic flows, and `silent` names the nodes that returned no data.
   const traffic = usePolled<ClusterTraffic>("/wherry/v1/traffic", 5000);
   const appsByKey = new Map(apps.map((app) => [keyOfApp(app), app]));
   const calls = (traffic.value?.calls ?? []).filter(
@@ -54,7 +54,6 @@ export function Traffic({ apps, chosen, choose }: TrafficProps) {
 
 interface TrafficGraphProps extends Omit<TrafficProps, "apps"> {
   readonly calls: readonly TrafficFlow[];
-  /** The apps, by key. */
   readonly known: ReadonlyMap<string, App>;
 }
 
@@ -130,9 +129,10 @@ function TrafficGraphView({ calls, known, chosen, choose }: TrafficGraphProps) {
   );
 }
 
-/** The maximum number of edges that get labels. With more edges the labels would be unreadable, so they are omitted. */
+/** A graph with more edges than this is drawn without labels, because they would be unreadable. */
 const maxLabelledEdges = 12;
 
+/** Sorts external peers before apps. Only the key of an app contains a slash. */
 const compareExternalFirst = (a: string, b: string) =>
   Number(a.includes("/")) - Number(b.includes("/")) || a.localeCompare(b);
 

@@ -75,13 +75,14 @@ function blankVariables(
   const values = variablesOf(container, next.namespace, [...selected, ...observed.objects]);
   const interpolated = bundle.services.find(({ name }) => name === next.name)?.variables ?? {};
   const unsetVariables = Object.keys(interpolated).filter((name) => !interpolated[name]);
-  // If the record does not list the interpolated variables, infer the loss from a pass-through variable that is now
-  // missing, or from a value that got shorter.
+  // Find the variables that had a value and are now unset. The record normally lists the variables that were
+  // interpolated. Without that list, there are two signs of a lost value: a variable that has disappeared from the
+  // container, and a value that has become shorter (see `mayBeTruncated`).
   const lostVariables = unsetVariables.filter(
     (name) => before.interpolated?.includes(name) ?? (before.variables.includes(name) && !values.has(name)),
   );
   const mayBeTruncated = before.interpolated === undefined && unsetVariables.length > 0;
-  // Skip a variable that reads the same Secret as before, because `blankKeys` reports its emptied key.
+  // Skip a variable that reads the same Secret as before, because `emptiedSecretKeyHazards` reports its emptied key.
   const isSameSecret = (name: string) => {
     const [a, b] = [oldContainer, container].map((one) => JSON.stringify(entryOf(one, name) ?? one?.envFrom));
     return a === b && /"secret(Key)?Ref"/.test(a ?? "") && !a?.includes('"configMapRef"');
@@ -103,7 +104,8 @@ function blankVariables(
       value?.includes(generated) && currentValues?.get(key) && !currentValues.get(key)?.includes(generated);
     return (wasSet || generatorOf(name) !== undefined) && [...values].some(isReplaced) ? [name] : [];
   });
-  // Without a record, a value in a Secret may have come from an env_file.
+  // Without a record, it is unknown which variables came from an env_file. Assume that any variable that is read from a
+  // Secret did, unless it holds a command argument.
   const mayBeFromFile = (name: string) =>
     keyReferenceOf(entryOf(oldContainer, name)) !== undefined && !isHiddenArgument(name);
   const previousEnvFileVariables =

@@ -20,6 +20,10 @@ const withBindMount = { services: serviceWithVolumes("db", "./data:/data") };
 const withAnonymousVolume = { services: serviceWithVolumes("db", "/data") };
 const withoutVolumes = { services: service("db") };
 const withRenamedVolume = { services: serviceWithVolumes("db", "pg:/data"), volumes: "pg: {}" };
+/**
+ * A read-only directory, which the deploy copies to the cluster. The content "large" simulates a file that is too large
+ * to copy.
+ */
 const site = (content: string) => ({
   services: serviceWithVolumes("db", "./html:/data:ro"),
   files: { "html/a": content },
@@ -47,7 +51,8 @@ const recreateClaim: HistoryStep = (cluster) => {
 
 /**
  * Each case has a title, a sequence of deploys, and the IDs of the hazards (risky changes) expected for the last
- * deploy. "Down" is `compose down`, and the "record" is the stored description of the previous deploy.
+ * deploy. "Down" is `compose down`, and the "record" is the stored description of the previous deploy. An "image
+ * volume" is the PVC for a VOLUME path in a Dockerfile. `node` is the node on which the deploy command runs.
  */
 const cases: Case[] = [
   ["a renamed volume, after a restore", [withNamedVolume, down, restoreFromBackup, withRenamedVolume], dataLossHazard],

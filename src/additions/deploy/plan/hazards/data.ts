@@ -34,7 +34,9 @@ const dataHazard = ({ bundle }: Comparison, { next }: ServiceChange, path: strin
 const claimIn = ({ observed }: Comparison, { next }: ServiceChange, name: string) =>
   findIn(observed.objects, claimKind, next.namespace, name);
 
-/** Whether the mount uses a PVC that a node created for an image's VOLUME path. Its name is WORKLOAD.PATH.ID. */
+/**
+ * Whether the mount uses a PVC that a node created for an image's VOLUME path. Such PVCs are named WORKLOAD.PATH.ID.
+ */
 const isImageVolumeClaim = ({ backing }: RecordedMount, workload: string) =>
   backing.type === "claim" && backing.name.startsWith(`${workload}.`);
 
@@ -42,7 +44,10 @@ const isImageVolumeClaim = ({ backing }: RecordedMount, workload: string) =>
 const isLeftInOldNamespace = ({ backing }: RecordedMount, from: RecordedService | undefined, to: RecordedService) =>
   backing.type === "claim" && (from?.namespace ?? to.namespace) !== to.namespace;
 
-/** Whether the new image is known to lack a VOLUME at `path`, and no earlier deploy has removed that VOLUME. */
+/**
+ * Whether this deploy removes the VOLUME at `path` from the image. False if the new image's VOLUME paths are unknown,
+ * or if the previous image already lacked that path.
+ */
 const dropsImageVolume = (before: RecordedService | undefined, next: RecordedService, path: string) =>
   next.imageVolumes?.includes(path) === false && before?.imageVolumes?.includes(path) !== false;
 
@@ -53,6 +58,8 @@ function isLost(
   mount: RecordedMount | undefined,
 ): boolean {
   const type = mount?.backing.type;
+  // The backing type "copy" means files that were copied into a ConfigMap or Secret. "none" means a file that is not
+  // mounted, because it is too large to copy.
   const isEmptyBind = type === "none" || (type === "claim" && mount?.identity?.type === "path");
   switch (old.backing.type) {
     case "none":
@@ -78,7 +85,8 @@ function isLost(
     return isEmptyBind || (type === "claim" && isVolume);
   }
   if (!old.isFile) return true;
-  // A file is often mounted without ":ro", although the service only reads it.
+  // The old mount is a single writable file. Removing it is not treated as a loss, because users often omit ":ro" for
+  // files that a service only reads.
   if (mount === undefined) return false;
   if (type === "copy") return replicasOf(manifest.object) < 2 && !isKind(manifest, "DaemonSet");
   return type !== "hostPath" || old.identity === undefined || isSameIdentity(old.identity, mount.identity);
@@ -95,9 +103,10 @@ function lostMountHazard(comparison: Comparison, change: ServiceChange, old: Rec
     isClaimMissing(comparison, isMoved ? { ...change, next: before } : change, old.backing.name)
   )
     return undefined;
-  // Rename detection is a heuristic, so do not report a loss if some service still mounts the data. Exception for
-  // writable data: a service that already mounted it, such as a backup job, is ignored if it only reads the data or if
-  // the renamed service kept its image.
+  // Rename detection can be wrong, so no loss is reported for a renamed service if its data is still mounted somewhere.
+  //
+  // For writable data, the rule is stricter for a service that already had the mount, such as a backup job. That mount
+  // counts only if it is writable and the rename is doubtful, because the image repository has changed too.
   const usesOldBacking = ({ backing }: RecordedMount) => isSameBacking(backing, old.backing);
   const isStillMounted = services.some((one) => {
     const sameDataMount = isLeftInOldNamespace(old, before, one.next)
@@ -183,7 +192,7 @@ function hiddenDataHazard(comparison: Comparison, change: ServiceChange, mount: 
   if (!old?.isWritable || old.path === path || isSameBacking(old.backing, backing)) return undefined;
   const inner = path.slice(old.path.length);
   if (old.backing.type === "hostPath") {
-    // Volumes such as /app/node_modules are meant to hide a part of the checkout.
+    // Ignore volumes such as /app/node_modules, which are meant to hide part of the project directory.
     const isMask = identity.type === "anonymous" || isSameIdentity(old.identity, { type: "path", source: "." });
     if (isMask || isSameBacking({ ...old.backing, path: old.backing.path + inner }, backing)) return undefined;
   }
@@ -306,7 +315,7 @@ function unusedPvcHazard(
 
 /**
  * Returns a note for each anonymous volume that is reused after `compose down`, because Docker Compose would create a
- * new volume instead. The plan sees only the claim, and not whether Docker still has the data.
+ * new volume instead. The note mentions only the PVC, because the planner cannot check whether the data still exists.
  */
 export function reusedVolumeNotes({ changes, observed, bundle }: Comparison): string[] {
   return changes.flatMap(({ next, before, isRenamed }) => {

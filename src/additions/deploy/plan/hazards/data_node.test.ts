@@ -28,7 +28,7 @@ const stoppedOnN1: HistoryStep = (cluster) => {
 
 /**
  * Each case has a title, a sequence of deploys and cluster changes, and the IDs of the hazards (risky changes) expected
- * for the last deploy.
+ * for the last deploy. A bind mount or a loopback port pins a service to `node`, where the deploy command runs.
  */
 const cases: Case[] = [
   ["a stopped service on another node", [withNamedVolume, runsOnN1(), stoppedOnN1, withBind("n2")], ["data:db:node"]],

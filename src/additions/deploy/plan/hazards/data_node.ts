@@ -1,6 +1,6 @@
 /**
  * Detects a workload that would be pinned to one node while its volume is on another node, so that it could never
- * start.
+ * start. This is reported as a hazard: a risky change that the user must confirm.
  */
 import { volumeAnnotations } from "../../../../kinds/storage/volume_annotations.ts";
 import { fieldOf } from "../../../../lib/record.ts";
@@ -38,8 +38,8 @@ export function nodeHazards({ observed: { objects }, bundle, selected, liveOf }:
     const nodes = claims
       .filter((claim) => claim.namespace === manifest.namespace && uses(manifest.object, claim.object))
       .map((claim) => ({ claim, node: nodeOf(claim, objects) }));
-    // The PVCs for a Dockerfile's VOLUME paths (see `imageVolumeOf`) exist once per replica, so it is enough if one of
-    // them is on the target node.
+    // For a Dockerfile's VOLUME paths, each replica has a separate PVC (see `imageVolumeOf`). Only one of these PVCs
+    // has to be on the target node.
     const hasDockerfileVolumeOnTarget = nodes.some(
       ({ claim, node }) => node === targetNode && imageVolumeOf(claim.object),
     );

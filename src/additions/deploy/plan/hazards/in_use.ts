@@ -1,7 +1,11 @@
 /**
- * Detects a workload that could no longer start after a deploy because a Secret or ConfigMap key is removed, or because
- * a Compose project's external secret or config does not exist. Whole objects need no check here, because
- * ../removal_steps.ts never deletes an object that is in use.
+ * Detects workloads that could not start after a deploy, and reports them as hazards that the user must confirm. There
+ * are two causes:
+ * - The deploy removes a required key from a Secret or ConfigMap.
+ * - A Compose project refers to an external secret or config that does not exist.
+ *
+ * Deleting an entire Secret or ConfigMap needs no check here, because ../removal_steps.ts never deletes an object that
+ * is in use.
  */
 import { fieldOf, listAt } from "../../../../lib/record.ts";
 import { lastApplied } from "../../patch/last_applied.ts";

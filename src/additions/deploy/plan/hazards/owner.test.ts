@@ -25,7 +25,7 @@ const namespace = (name: string) => ({
 
 /**
  * Each case has a title, a sequence of deploys, and the IDs of the hazards (risky changes) expected for the last
- * deploy. "A over B" means that A deploys objects that B deployed before. A "source" is a Git repository that Wherry
+ * deploy. A "source" is a Git repository that Wherry
  * deploys from, and the "record" is the stored description of a deployment.
  */
 const cases: Case[] = [

@@ -57,6 +57,7 @@ function deploymentTakeoverHazard(comparison: Comparison): Hazard | undefined {
       `${newProjectName} would take the services and volumes of ${title}`,
       `If both are the same project, name it ${name}. Otherwise choose another name or namespace`,
     );
+  // `isReleased` means that the deployment's Git source was removed, so another source may take over.
   if (owner.type === "user" || record.owner.type === "source" || record.isReleased || record.objects.length === 0)
     return undefined;
   // There is no hazard if the source would deploy exactly what already runs.
@@ -67,8 +68,8 @@ function deploymentTakeoverHazard(comparison: Comparison): Hazard | undefined {
 }
 
 /**
- * Returns the other deployments whose records list the object. `takeovers` is how many times the object had changed
- * owners when that deployment applied it.
+ * Returns the other deployments whose records list the object. Each takeover increases the object's `takeovers` count,
+ * so the deployment with the highest count is the current owner.
  */
 function competingDeployments(
   { others }: Observed,

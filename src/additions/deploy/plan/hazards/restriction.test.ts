@@ -18,7 +18,7 @@ const onInternalNetwork = {
 
 /**
  * Each case has a title, a sequence of deploys, and the IDs of the hazards (risky changes) expected for the last
- * deploy. A "login" is an authentication annotation on an Ingress.
+ * deploy.
  */
 const cases: Case[] = [
   ["a removed login", [withLogin, files(ingress("a"))], ["restriction:ingress:a"]],

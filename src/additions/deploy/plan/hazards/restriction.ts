@@ -105,8 +105,8 @@ function networkPolicyHazards(comparison: Comparison, deleted: readonly LiveObje
       return old === undefined ? [] : [[old, manifest] as const];
     }),
   ];
-  // A service that joins another Compose network or another service's pod is meant to gain that access, so this is not
-  // a hazard.
+  // Losing an egress restriction is intended if the service joins another Compose network or another service's pod.
+  // Both changes are detected by a new label on the pod.
   const joinsNetwork = (old: LiveObject, next: LiveObject) =>
     bundle.project !== undefined &&
     Object.keys(podTemplateOf(next.object)?.labels ?? {}).some(

@@ -90,8 +90,8 @@ interface Conflict {
 }
 
 /**
- * Finds running workloads that write to a volume that an applied workload is about to start using. Volumes that are
- * meant to be shared are ignored.
+ * Finds the conflicts in which an applied workload would start writing to the volume of a running workload. Volumes
+ * that are meant to be shared are ignored.
  */
 function conflicts(comparison: Comparison, { superseded, orphans }: Leftovers): Conflict[] {
   const { observed, bundle, selected, liveOf } = comparison;

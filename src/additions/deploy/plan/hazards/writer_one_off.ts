@@ -18,8 +18,10 @@ import type { LiveObject } from "../plan.ts";
 import { dataOf } from "../usage.ts";
 
 /**
- * Whether the one-off pod runs the same process as the service. A pod matches by its label, which still works after the
- * service's command was edited, or by its command and image, which still works after the service was renamed.
+ * Whether the one-off pod runs the same process as the service. There are two ways to match:
+ * - The pod has `oneOffCopyLabel`, which means that it was started with the service's own command. This works even if
+ *   that command was edited later.
+ * - The pod has the same command, and the same container name or image. This works even if the service was renamed.
  */
 function isCopyOf(pod: AnyObject, workload: AnyObject): boolean {
   const [podContainer] = containersOf(pod);

@@ -16,13 +16,16 @@ import { type Handover, orphanRemedy } from "./writer.ts";
 /**
  * Returns the objects to delete to free the needed ports, and a hazard (a risky change that the user must confirm) for
  * each port that is still in use. If the user confirms the hazard, the object that holds the port is deleted.
+ * `leftovers` are the live objects that are no longer in the files, and `pruned` lists the leftovers that this deploy
+ * prunes.
  */
 export function portHandover(comparison: Comparison, leftovers: Leftovers, pruned: readonly LiveObject[]): Handover {
   const { observed, bundle, selected, options } = comparison;
   const stopped: LiveObject[] = [];
   const hazards: Hazard[] = [];
   for (const [holder, requester, port] of heldPorts(comparison, leftovers)) {
-    // Skip a Service that this deploy updates: it is applied before the others, so it releases the port in time.
+    // There is no conflict if this deploy also updates the port's owner. Updates that remove a port from a Service are
+    // applied first, so the port is free in time.
     if (selected.some((one) => targetKey(one) === targetKey(holder))) continue;
     const workload = isKind(holder, "Service")
       ? observed.objects.find((one) => isTopWorkload(one) && selects(holder.object, one.object))

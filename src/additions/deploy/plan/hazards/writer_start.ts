@@ -1,6 +1,6 @@
 /**
- * Detects that starting a stopped service would give its data a second writer, because a copy of the service (renamed,
- * or in another project) now uses that data.
+ * Checks whether it is safe to start a stopped service. While it was stopped, a renamed copy or a copy in another
+ * project may have started to use its data. Both would then write to that data.
  */
 import type { RecordedService } from "../../record/record.ts";
 import { overlapsData, servicesOf } from "../../record/services.ts";
@@ -35,6 +35,7 @@ export function startHazards({ record, objects }: Observed, starting: readonly L
   return starting.flatMap((workload) =>
     running.flatMap((other) => {
       const isSameProject = other.namespace === workload.namespace && projectOf(other) === projectOf(workload);
+      // Within a project, services may share data. Only a removed service and a current service can conflict.
       if (isSameProject && isRemovedFromFiles(other) === isRemovedFromFiles(workload)) return [];
       // If both workloads are about to start, report the conflict only once.
       if (startingKeys.includes(targetKey(other)) && isRemovedFromFiles(other)) return [];

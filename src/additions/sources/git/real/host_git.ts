@@ -90,8 +90,8 @@ export function hostGit(options: HostGitOptions): Git {
 }
 
 /**
- * Yields what `write` has written to a temporary file. With a pipe, a slow consumer would make git exceed its time
- * limit.
+ * Lets `write` fill a temporary file, and then yields the file's content. A pipe is not used, because a slow consumer
+ * would make git exceed its time limit.
  */
 async function* throughFile(path: string, write: (fd: number) => Promise<unknown>): AsyncGenerator<Uint8Array> {
   const file = await open(path, "wx+", 0o600);
@@ -145,7 +145,7 @@ async function withSandbox<T>(
     if (isRoot) await chmod(directory, 0o711);
     return directory;
   };
-  // A build can use a download for hours, and `removeAbandoned` must not take it for a leftover.
+  // Touch the directories periodically, so that `removeAbandoned` does not delete them during a build that takes hours.
   const touchTimer = setInterval(() => {
     for (const directory of temporaryDirectories) void utimes(directory, new Date(), new Date()).catch(() => undefined);
   }, abandonedAfterMs / 6);

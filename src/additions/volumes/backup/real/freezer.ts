@@ -23,14 +23,15 @@ export interface FreezerOptions {
 const guardMarginSeconds = 10;
 const thawAttempts = 3;
 /**
- * How long to remember the time at which a container was thawed, for `wasPausedSince`. The kubelet uses that method to
- * retry a probe that failed during a pause, and no probe runs this long.
+ * How long `wasPausedSince` remembers that a container was paused. The kubelet calls that method to decide whether to
+ * retry a failed probe. One hour is enough, because no probe runs that long.
  */
 const thawHistoryMs = 3_600_000;
 /**
- * The guard's shell script. It blocks in `cat` until the timeout, or until Wherry exits and so closes its standard
- * input. It ignores SIGTERM, which systemd sends to the remaining processes of a crashed service. `sleep 1` lets an
- * in-flight pause request reach Docker before the guard thaws the containers.
+ * The guard's shell script, which waits and then runs the thaw command:
+ * - `trap` ignores SIGTERM, which systemd sends to the remaining processes of a crashed service.
+ * - `cat` blocks until the timeout, or until Wherry exits, which closes the guard's standard input.
+ * - `sleep 1` lets an in-flight pause request reach Docker first.
  */
 const guardScript = `trap '' TERM HUP INT; timeout --foreground -s KILL "$0" cat >/dev/null; sleep 1; exec "$@"`;
 
@@ -45,7 +46,7 @@ async function isPaused(docker: DockerConnection, id: string): Promise<boolean> 
   }
 }
 
-/** Unpauses the containers, and returns how many of them were paused. */
+/** Unpauses the containers, and returns how many of them needed unpausing. */
 export async function thawContainers(dockerHost: string, ids: readonly string[], clock: Clock): Promise<number> {
   const docker = new DockerConnection(dockerHost, clock);
   const thaw = async (id: string) => {
@@ -110,7 +111,7 @@ export function dockerFreezer({ dockerHost, clock, statePath, thawCommand }: Fre
       } catch (error) {
         throw new BackupError(`cannot thaw the pods: run "docker unpause ${ids.join(" ")}" (${describeError(error)})`);
       } finally {
-        // If thawing failed, the guard is still running. Closing its input makes it try to thaw the containers too.
+        // If thawing failed, the guard is still running. Closing its standard input makes the guard retry the thaw.
         guard.stdin.destroy();
       }
     };
@@ -151,7 +152,8 @@ export function dockerFreezer({ dockerHost, clock, statePath, thawCommand }: Fre
     async recover() {
       const text = await readFile(statePath, "utf8").catch(() => undefined);
       if (text === undefined) return;
-      // The file may be empty, because it is not fsynced. That is safe, because no container survives a power failure.
+      // The file is not fsynced, so it may be empty after a power failure. That is safe, because a power failure also
+      // stops the paused containers.
       await thawContainers(dockerHost, text.match(/[0-9a-f]{64}/g) ?? [], clock);
       await rm(statePath, { force: true });
     },

@@ -1,4 +1,4 @@
-/** Runs the real restic. Set WHERRY_TEST_RESTIC to the path of another release to test that one. */
+/** Runs the real restic. To test another restic version, set WHERRY_TEST_RESTIC to the path of its binary. */
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { randomBytes } from "node:crypto";
 import {

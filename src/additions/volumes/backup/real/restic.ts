@@ -154,7 +154,8 @@ class OpenRepository implements ResticRepository {
     const isWanted = (each: string) => requestedPath === undefined || `${each}/`.startsWith(`${requestedPath}/`);
     const sparseInfo = await this.#sparseInfoOf(snapshot);
     const skipped: string[] = [];
-    // Write the streamed files first, so that restic sets the times of their directories afterwards.
+    // Write the streamed files before `restic restore` runs, because creating them later would change the restored
+    // modification times of their directories.
     for (const file of sparseInfo.streamedFiles ?? []) {
       const paths = file.paths.filter(isWanted);
       if (paths[0] === undefined) continue;
@@ -196,8 +197,8 @@ class OpenRepository implements ResticRepository {
       this.#sparseInfoOf(snapshot),
     ]);
     const holeBytes = (streamedFiles ?? files).reduce((sum, file) => sum + file.holeBytes, 0);
-    // The holes of a sparse file with several hard links may be counted more than once, which can make the difference
-    // zero or negative. A snapshot with holes is not empty, so report at least 1 byte.
+    // Subtract the holes from the total size. If a sparse file has several hard links, its holes may be counted more
+    // than once, so the result can be zero or negative. In that case report 1 byte, because the snapshot is not empty.
     return Math.max(Math.min(holeBytes, 1), z.object({ total_size: z.number() }).parse(stats).total_size - holeBytes);
   }
 
@@ -220,12 +221,13 @@ class OpenRepository implements ResticRepository {
     );
     const repository = await realpath(repositoryLocation(this.#context.repository)).catch(() => "");
     if (repository.startsWith(`${directory}/`)) excludes.push(`--exclude=${escapePattern(repository)}`);
-    // Naming the directory, rather than ".", also saves its own owner and mode, and works if it is empty.
+    // Pass the directory by name instead of as ".". restic then saves the directory's own owner and mode, and accepts
+    // an empty directory.
     return this.#backUp([...excludes, "--", `./${basename(directory)}`], { cwd: dirname(directory) }, options);
   }
 
   async backUpStream(fileName: string, input: AsyncIterable<Uint8Array>, options: BackupOptions) {
-    // The input cannot be read twice, so stale locks are cleared first rather than after a failed attempt.
+    // Remove stale locks in advance. Other commands retry after a lock error, but a stream cannot be read twice.
     if (!this.#hasBackedUp) await this.unlock();
     return this.#backUp(["--stdin", `--stdin-filename=${fileName}`], { input }, options);
   }

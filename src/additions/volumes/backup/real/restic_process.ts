@@ -28,13 +28,13 @@ const maxStderrBytes = 16 * 1024;
 const monitorIntervalMs = 500;
 const stallTimeoutMs = 15 * 60_000;
 /**
- * How long restic gets to remove its lock after SIGINT. After that it is killed and no longer awaited, because a
- * process on a hung file system may never exit.
+ * How long restic gets to remove its lock after SIGINT. It is then sent SIGKILL. Wherry does not wait for it to exit,
+ * because a process on a hung file system may never do so.
  */
 const killAfterMs = 5000;
 const inheritedVariables = /^(PATH|TMPDIR|SSL_CERT_(FILE|DIR)|(HTTPS?|NO)_PROXY|(https?|no)_proxy)$/;
 
-/** Yields standard output, and throws at its end if restic failed. Leaving the iteration early stops restic. */
+/** Yields restic's standard output, and then throws if restic failed. Leaving the iteration early stops restic. */
 export async function* runRestic(command: ResticCommand): AsyncGenerator<Buffer> {
   const { repository, signal, args } = command;
   const abortError = () => new ResticError("Aborted", `restic ${args[0]} was cancelled`);
@@ -79,8 +79,8 @@ class ResticProcess {
       RESTIC_PROGRESS_FPS: "1",
       GOMEMLIMIT: String(Math.floor(limitBytes * 0.7)),
     };
-    // Kill restic when Wherry exits. Otherwise it could finish a snapshot that is tagged as consistent after the paused
-    // pods have resumed.
+    // Kill restic when Wherry exits. Pods that were paused for the backup resume at that point, so restic would
+    // otherwise read changing files into a snapshot that is tagged as consistent.
     const argv = ["--pdeathsig", "KILL", "--", executable, ...cache, ...backend.flags, ...caFlags, ...args];
     const child = spawn("setpriv", argv, { cwd, env, stdio: [input ? "pipe" : "ignore", "pipe", "pipe"] });
     this.#command = command;
@@ -170,8 +170,8 @@ class ResticProcess {
         const message = `restic ${args[0]} exceeded its memory limit of ${wholeMebibytes(limitBytes)}Mi: raise --memory-limit`;
         this.stop(new ResticError("OutOfMemory", message));
       }
-      // Ignore activity below these thresholds, because progress reports and lock renewals cause a little even while
-      // restic is stalled.
+      // Count only activity above these thresholds as progress. Even a stalled restic reads a few bytes and uses some
+      // CPU, to print its status and renew its lock.
       if (readBytes > lastActivity.readBytes + 1e6 || cpuTicks > lastActivity.cpuTicks + 500)
         lastActivity = { atMs: performance.now(), readBytes, cpuTicks };
       else if (performance.now() - lastActivity.atMs > stallTimeoutMs) {

@@ -1,6 +1,7 @@
 /**
- * Preserves the holes of sparse files in a restore. restic does not record holes, but it splits runs of zeros into
- * identical blobs, so the references to that all-zero blob show which files have holes and how large the holes are.
+ * Preserves the holes of sparse files in a restore. restic does not record holes, but it stores a long run of zeros as
+ * repeated references to one all-zero blob. Counting those references shows which files have holes, and how large the
+ * holes are.
  */
 import { createHash } from "node:crypto";
 import { chmod, chown, link, lstat, mkdir, open } from "node:fs/promises";
@@ -70,8 +71,8 @@ export interface StreamedFile {
 }
 
 /**
- * The minimum total hole size for streaming a file. Each streamed file needs its own restic process, so the limit is
- * high enough to exclude PostgreSQL WAL segments, of which there can be hundreds.
+ * A file is streamed only if its holes add up to at least this size. Each streamed file needs its own restic process.
+ * The threshold therefore excludes PostgreSQL WAL segments, because a volume can have hundreds of them.
  */
 const minStreamedHoleBytes = 16 * 1024 ** 2;
 
@@ -101,7 +102,10 @@ export async function chooseStreamedFiles(
   );
 }
 
-/** Creates the file at its paths below `target`, and skips every block of zeros. */
+/**
+ * Creates the file and its hard links below the directory `target`. Blocks of zeros are not written, so they become
+ * holes.
+ */
 export async function writeStreamedFile(
   target: string,
   { paths, node }: StreamedFile,
@@ -123,6 +127,7 @@ export async function writeStreamedFile(
   } finally {
     await file.close();
   }
+  // Go's FileMode stores the setuid, setgid and sticky flags in bits 23, 22 and 20.
   const modeIfBitSet = (bit: number, mode: number) => ((node.mode >>> bit) & 1) * mode;
   await chown(path, node.uid, node.gid);
   await chmod(
@@ -153,7 +158,7 @@ function dataRanges(chunk: Uint8Array, position: number): [start: number, end: n
  * Punches holes where restic has written blocks of zeros. Does nothing on a file system without sparse file support.
  */
 export async function punchHoles(path: string): Promise<void> {
-  // The file may not be found, because restic alters a name that is not valid UTF-8 in its output.
+  // Ignore a missing file. If a file name is not valid UTF-8, restic prints an altered name, so `path` does not exist.
   const originalStats = await lstat(path, { bigint: true }).catch(() => undefined);
   if (originalStats === undefined || !originalStats.isFile()) return;
   await runCommand("fallocate", ["--dig-holes", "--", path]).catch(() => undefined);

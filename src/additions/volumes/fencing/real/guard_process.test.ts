@@ -96,7 +96,7 @@ test("reports why the watchdog cannot be opened even if the guard has cleared it
   const errorClearingClock: Clock = {
     now: () => clock.now(),
     monotonicMs: () => clock.monotonicMs(),
-    // Once the guard has reported, every poll finds no error text.
+    // Once the guard has written its status file, delete its error file before each poll.
     schedule: (delayMs, action) =>
       clock.schedule(existsSync(join(scratch, "guard/status")) ? 1 : delayMs, () => {
         if (existsSync(join(scratch, "guard/status"))) rmSync(join(scratch, "guard/error"), { force: true });

@@ -33,7 +33,8 @@ interface GuardStatus {
 }
 
 /**
- * How long to wait for the guard to confirm new orders before replacing it. This is well below the watchdog's timeout.
+ * If the guard does not confirm new orders within this time, it is killed and restarted. This is well below the
+ * watchdog's timeout.
  */
 const confirmTimeoutMs = 3000;
 const pollMs = 50;
@@ -72,6 +73,7 @@ export class GuardProcess implements Guard {
       .map(([until, podUid = "", epochs = ""]) => ({
         podUid,
         epochs,
+        // The file stores times in hundredths of a second.
         until: until === "kill" ? until : Number(until) * 10,
       }));
   }
@@ -84,7 +86,8 @@ export class GuardProcess implements Guard {
     try {
       this.#watchdogPath ??= (await this.#options.watchdog?.()) ?? "none";
     } catch (error) {
-      // Even without a watchdog, a guard that is already running needs the new deadlines.
+      // The watchdog is unavailable. Send the orders before throwing, because a guard that is already running still
+      // needs the new deadlines.
       if (existsSync(this.#path("orders"))) await this.#send("run", orders);
       throw error;
     }
@@ -100,8 +103,8 @@ export class GuardProcess implements Guard {
   }
 
   async release(): Promise<void> {
-    // If the guard has died, the watchdog is still counting down and would reset the host. Read its path from the
-    // orders file, so that `#send` can start a new guard that closes it.
+    // Recover the watchdog's path from the header of the orders file. If the guard has died, the watchdog is still
+    // counting down to a host reset. `#send` then needs the path to start a new guard, which closes the watchdog.
     this.#watchdogPath ??= this.#readOrders()[0]?.[3];
     try {
       if (existsSync(this.#path("orders"))) await this.#send("exit", []);
@@ -142,8 +145,9 @@ export class GuardProcess implements Guard {
     this.#possiblyFrozenPodUids = new Set([...this.#possiblyFrozenPodUids, ...orderedPodUids]);
     this.#replaceFile("orders", `${lines.join("\n")}\n`);
     let status = await this.#awaitConfirmation(action, () => this.#pid() !== undefined);
-    // If the systemd scope cannot be started, start the guard without one. Stopping Wherry's unit then also sends
-    // SIGTERM to the guard, which freezes its pods early. That is still safe.
+    // If no guard has confirmed the orders, start a new guard. Try a systemd scope first, and fall back to a plain
+    // child process. A plain child gets SIGTERM when Wherry's unit stops, and then freezes the pods before their leases
+    // expire, which is safe.
     for (const inSystemdScope of usesSystemd ? [true, false] : [false]) {
       if (status !== undefined) break;
       const unresponsivePid = this.#pid();
@@ -227,7 +231,10 @@ export class GuardProcess implements Guard {
   }
 }
 
-/** Kills the pods of a guard that a crashed node left behind, and stops the guard. Used when uninstalling Wherry. */
+/**
+ * Cleans up a guard that is left over after a crash: kills the guarded pods, and then stops the guard. Used when
+ * uninstalling Wherry.
+ */
 export async function removeGuard(dataDir: string, clock: Clock, log: Log): Promise<void> {
   const guard = new GuardProcess({ directory: guardDirectory(dataDir), usesSystemd: false, clock, log });
   const orders = await guard.readInheritedOrders();

@@ -1,7 +1,7 @@
 /**
- * The fencing guard freezes pods whose volume lease has expired, so that another node can take over the volume. It
- * feeds the host's watchdog only while all such pods are frozen, so the host resets if the guard fails. It is a bash
- * script because bash needs a tenth of the memory of a Bun process.
+ * The fencing guard freezes pods whose volume lease has expired, so that another node can take over the volume. If the
+ * guard dies or cannot freeze such a pod, the watchdog is no longer fed and resets the host. The guard is a bash script
+ * because bash needs a tenth of the memory of a Bun process.
  *
  * Its only argument is a directory with the following files.
  *

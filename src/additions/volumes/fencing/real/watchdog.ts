@@ -31,7 +31,8 @@ export async function prepareWatchdog(device: string): Promise<string> {
     throw unusableError("cannot be stopped (nowayout), so an upgrade would reboot");
   if ((((await readAttribute("options")) ?? magicCloseFlag) & magicCloseFlag) === 0)
     throw unusableError("stops if its process dies");
-  // Run wdctl only if the timeout is wrong. It stops a running watchdog, and a guard may be using this one.
+  // Run wdctl only if the timeout is wrong, because wdctl stops the watchdog as a side effect, and a running guard may
+  // depend on it.
   if ((await readAttribute("timeout")) !== watchdogSeconds)
     await tryRun("wdctl", "--settimeout", String(watchdogSeconds), path);
   const timeout = await readAttribute("timeout");

@@ -12,6 +12,7 @@ afterEach(() => {
   for (const root of roots.splice(0)) rmSync(root, { recursive: true, force: true });
 });
 
+/** Creates temporary source and target directories, and runs `script` in the source directory. */
 function setUp(script: string) {
   const root = mkdtempSync(`${tmpdir()}/wherry-copies-`);
   roots.push(root);
@@ -27,7 +28,8 @@ function setUp(script: string) {
  * the second pass's archive.
  */
 async function copyTwice(source: string, target: string, change: () => void): Promise<number> {
-  // Advance the clock, so that the baseline does not treat the new files as recently changed.
+  // Advance the clock while recording the baseline. Otherwise the files would count as recently changed, and the second
+  // pass would copy all of them again.
   setSystemTime(Date.now() + 10_000);
   const baseline = await copies.recordBaseline(source, signal);
   setSystemTime();

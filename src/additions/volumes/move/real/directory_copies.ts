@@ -34,8 +34,8 @@ const recentChangeWindowMs = 2000;
 /** Returns a digest that changes whenever the entry is modified, replaced or renamed. */
 const versionOf = ({ inode, ctime, path }: Entry) => digestOf(`${inode} ${ctime} ${path}`);
 /**
- * Identifies an entry for `prune`. A directory is identified by its path alone, because the second pass sets its
- * attributes again.
+ * Returns the digest by which `prune` recognizes an entry to keep. For a directory it covers only the path, because the
+ * second pass resets the attributes of every directory anyway.
  */
 const identityOf = (entry: Entry) => digestOf(entry.isDirectory ? entry.path : entry.attributes);
 const bytesOf = (texts: readonly string[]) => Buffer.from(texts.join(""), "latin1");
@@ -44,13 +44,15 @@ const sync = (directory: string, signal: AbortSignal) => runTool("sync", ["-f", 
 
 async function takeBaseline(directory: string, signal: AbortSignal): Promise<Baseline> {
   const ctimeCutoffSeconds = (Date.now() - recentChangeWindowMs) / 1000;
-  // Write out all dirty pages first, because a write through mmap updates the ctime only if its page is clean.
+  // Flush dirty pages first, so that later writes through mmap are detected. Such a write updates the ctime only if the
+  // page was clean.
   await sync(directory, signal);
   const baselineVersions = new Set<string>();
   for await (const batch of listEntries(directory, true, signal))
     for (const entry of batch) if (Number(entry.ctime) < ctimeCutoffSeconds) baselineVersions.add(versionOf(entry));
 
-  // All names of a hard-linked file must be in one archive, or the copy would have two files.
+  // If one hard link to a file has changed, all of its links are sent again. tar preserves hard links only within one
+  // archive, so they would otherwise become separate files.
   const changedHardLinkInodes = new Set<string>();
   const isChanged = (entry: Entry) => changedHardLinkInodes.has(entry.inode) || !baselineVersions.has(versionOf(entry));
   return {

@@ -68,6 +68,7 @@ export async function run(
   return { stdout, stderr };
 }
 
+/** Shorthand for `run` with the default options. */
 export const execute = (program: string, ...args: string[]) => run(program, args);
 
 export const btrfs = async (...args: string[]): Promise<string> => (await execute("btrfs", ...args)).stdout;
@@ -166,8 +167,8 @@ export async function showQuota(
   path: string,
 ): Promise<{ usedBytes: number; exclusiveBytes: number; limitBytes: number }> {
   const { stdout, stderr } = await execute("btrfs", "qgroup", "show", "-rf", "--raw", path);
-  // If the quota data is inconsistent, the kernel enforces no quota until a rescan, so start one. The command fails if
-  // a rescan is already running.
+  // If the quota data is inconsistent, the kernel enforces no quota until a rescan, so start a rescan. Ignore errors,
+  // because the command fails if a rescan is already running.
   if (stderr.includes("inconsistent")) await btrfs("quota", "rescan", path).catch(() => undefined);
   const [, used, exclusive, limit] = /^0\/\d+\s+(\d+)\s+(\d+)\s+(\d+|none)/m.exec(stdout) ?? [];
   if (used === undefined) throw new PoolError("Failed", `${path} has no quota group: ${stdout.trim()}`);

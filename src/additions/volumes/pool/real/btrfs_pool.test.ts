@@ -28,6 +28,8 @@ const headroomBytes = 128 * mebibyte;
 const canRun =
   process.getuid?.() === 0 && (await new BtrfsPool({ dataDir: "/var/tmp" }).unsupportedReason()) === undefined;
 
+// A pool is the btrfs file system in which a node stores its replicated volumes. By default, it is inside an image
+// file.
 describe.skipIf(!canRun)("the btrfs pool (needs root) (needs btrfs)", () => {
   let directory: string;
   let nodes: readonly [ReturnType<typeof node>, ReturnType<typeof node>];

@@ -237,7 +237,8 @@ export class BtrfsPool implements Pool {
       await this.#subvolumes.requireSnapshot(volume, snapshot);
       const hadData = await this.#subvolumes.preserveAsSnapshot(volume, options.keepAs);
       await btrfs("subvolume", "snapshot", this.snapshotPath(volume, snapshot), `${dataPath}.new`);
-      // If the volume is damaged, the clone may share the damaged blocks, so mark it as damaged until the next scrub.
+      // If the volume is damaged, mark the clone as damaged too until the next scrub, because it may share the bad
+      // blocks.
       await this.#scrubber.propagateDamage(volume, "data", `${dataPath}.new`);
       await this.#quotas.restoreHoles(`${dataPath}.new`, options.limitBytes);
       await this.#quotas.setLimit(volume, `${dataPath}.new`, options.limitBytes);
@@ -282,8 +283,8 @@ export class BtrfsPool implements Pool {
     if (!(await this.#subvolumes.openIfInitialized())) return;
     await this.#subvolumes.withVolumeLockAndSync(volume, async () => {
       if (await this.#subvolumes.preserveAsSnapshot(volume, keepAs)) {
-        // If a scrub found the data damaged, mark its snapshots as damaged too, because they share its blocks.
-        // Otherwise a later failover could use them.
+        // If a scrub found damage in the data, mark the volume's replication snapshots ("copy") as damaged too. They
+        // share the bad blocks, so a later failover must not use them.
         await this.#scrubber.propagateDamage(volume, "copy", this.snapshotPath(volume, keepAs));
         await btrfs("subvolume", "delete", this.dataPath(volume));
       }

@@ -60,7 +60,9 @@ export class PoolFileSystem {
     return (await exists(this.#expectedIdFile)) || exists(this.#imagePath ?? this.#idFile);
   }
 
-  /** Whether the pool is still mounted. Call this before every operation, because it can be unmounted at any time. */
+  /**
+   * Whether the pool is still mounted. Call this before every operation, because the pool can be unmounted at any time.
+   */
   async isOpen(): Promise<boolean> {
     return this.#mountedPoolId !== undefined && (await readText(this.#idFile)) === this.#mountedPoolId;
   }

@@ -1,4 +1,6 @@
-/** File helpers for the pool (the btrfs file system for replicated volumes), whose writes must survive a power cut. */
+/**
+ * File helpers for the pool (the btrfs file system for replicated volumes). Writes are atomic and survive a power cut.
+ */
 
 import { lstat, open, readdir, readFile, rename } from "node:fs/promises";
 import { dirname } from "node:path";

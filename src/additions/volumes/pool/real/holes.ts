@@ -79,8 +79,8 @@ function fallocate(path: Buffer, mode: number, start: bigint, end: bigint): Buff
 }
 
 /**
- * Returns the two fallocate commands that replace writes of zeros. The first allocates the last byte, because the
- * writes may have extended the file and punching a hole would not. The second punches the hole.
+ * Returns the two fallocate commands that replace writes of zeros. The first allocates the range's last byte, which
+ * extends the file just as the writes would have. The second punches the hole, which never changes the file's size.
  */
 const punchHoleCommands = ({ path, start, end }: Hole) => [
   fallocate(path, 0, end - 1n, end),
@@ -94,7 +94,10 @@ function attributeOf(command: Buffer, attribute: number): Buffer | undefined {
   return undefined;
 }
 
-/** Returns the range that the command fills with zeros, or undefined if it is not an intact write of zeros. */
+/**
+ * Returns the range that a write command fills with zeros. Returns undefined if the command writes other data, writes
+ * less than a block, or has a bad checksum.
+ */
 function holeOf(command: Buffer): Hole | undefined {
   const [path, offset, data] = [attributes.path, attributes.offset, attributes.data].map((each) =>
     attributeOf(command, each),
@@ -182,9 +185,9 @@ export async function canReceiveHoles(): Promise<boolean> {
 }
 
 /**
- * Converts runs of zeros into holes, in a copy that was received without `withHoles`. No pod may be using the
- * subvolume. It preserves modification times, skips executables because they would lose their capabilities, and stops
- * at the time limit.
+ * Converts runs of zeros into holes in the subvolume at `path`. This is needed if the subvolume was received without
+ * `withHoles`. No pod may be using the subvolume. Modification times are preserved. Executables are skipped, because
+ * they would lose their file capabilities. Stops after `limitSeconds`.
  */
 export async function punchHoles(path: string, limitSeconds: number): Promise<void> {
   const script = 'for f; do t=$(stat -c %.9Y "$f") && fallocate --dig-holes "$f"; touch -m -d "@$t" "$f"; done';

@@ -70,8 +70,8 @@ export async function fillImage(image: string, target: string): Promise<void> {
 
 export async function growImage(image: string, target: string, bytes: number): Promise<void> {
   const { size, blocks } = await stat(image);
-  // Allocate only the new part, unless the image has holes. XFS requires free space for the whole requested range, even
-  // for the part that is already allocated.
+  // Allocate only the new part, unless the image has holes. Allocating the whole file can fail on XFS, which requires
+  // free space even for ranges that are already allocated.
   const offset = blocks * 512 < size ? 0 : size;
   await allocate(image, offset, size + bytes - offset);
   await fillImage(image, target);

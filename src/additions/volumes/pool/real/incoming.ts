@@ -68,8 +68,8 @@ export class IncomingStreams {
         }
         const { availableForCopiesBytes } = planBudget(input);
         if (availableForCopiesBytes < chunk.length) throw noSpaceForCopy(stream.volume, input);
-        // Check again after an eighth of the budget, because small files take several times as much space on disk as in
-        // the stream.
+        // Check again once the streams have written an eighth of the remaining space. The margin is this large because
+        // small files take several times as much space on disk as in the stream.
         const bytesUntilNextCheck = availableForCopiesBytes / 8 / this.#streams.size;
         checkAtBytes = stream.writtenBytes + Math.min(32 * mebibyte, Math.max(mebibyte / 2, bytesUntilNextCheck));
       }

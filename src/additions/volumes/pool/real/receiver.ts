@@ -82,7 +82,7 @@ export class Receiver {
       });
       return toSnapshot(name, subvolume);
     } catch (error) {
-      // If this cleanup fails too, the next stream removes the directory.
+      // If this cleanup fails too, the next call to `receive` removes the directory.
       await removeWithSubvolumes(incomingDirectory).catch(() => undefined);
       const cause =
         abortController.signal.reason instanceof PoolError

@@ -18,11 +18,14 @@ const intervalMs = 7 * 24 * hourMs;
  */
 const intervalAfterErrorsMs = 24 * hourMs;
 const timeoutMs = 72 * hourMs;
-/** The scrub's speed limit. It is needed because most I/O schedulers ignore the idle class. */
+/** The scrub's speed limit. It is needed because most I/O schedulers ignore the scrub's idle I/O priority. */
 const bytesPerSecond = 64 * 2 ** 20;
 
 const ScrubRecord = z.object({
-  /** When the last scrub finished. It is 0 while a scrub still has volumes to check. */
+  /**
+   * When the last scrub finished. `saveDamage` resets it to 0, so that a scrub stays due until one has checked all
+   * volumes.
+   */
   finishedAtMs: z.number(),
   /** Blocks that could not be read or repaired. */
   errors: z.number(),
@@ -34,7 +37,10 @@ const ScrubRecord = z.object({
       /** "data" is the writable volume, and "copy" is a replica of another node's volume. */
       part: z.enum(["data", "copy"]),
       file: z.string(),
-      /** The highest subvolume ID that is affected. Subvolumes with a higher ID were created after the check. */
+      /**
+       * The ID of the newest subvolume that is damaged. Subvolumes with a higher ID were created after the damage was
+       * found.
+       */
       lastSubvolume: z.number(),
     }),
   ),
@@ -46,7 +52,7 @@ export interface ScrubTarget {
   readonly volume: string;
   /**
    * Calls `use` with the path of the volume's data or, on a standby node, of its newest copy. The path cannot be
-   * deleted during the call. Returns false if the volume has neither.
+   * deleted during the call. Returns false if this node has neither the data nor a copy.
    */
   withPath(use: (path: string, part: Damage["part"]) => Promise<void>): Promise<boolean>;
 }
@@ -111,8 +117,8 @@ export async function scrub(
     try {
       const file = await firstUnreadableFile(scratchSnapshot, signal);
       if (file === undefined) continue;
-      // Attribute the damage to the latest subvolume, because snapshots that were received during the check share the
-      // damaged blocks. `withPath` holds the volume's lock.
+      // Look up the path again, and record the damage for the subvolume that is newest now. Snapshots that were
+      // received during the check share the damaged blocks.
       await withPath(async (path, part) => {
         damagedVolumes.add(volume);
         await saveDamage(root, { volume, part, file, lastSubvolume: (await showSubvolume(path)).id });

@@ -23,8 +23,8 @@ export class Scrubber {
     for (const volume of await listNames(`${this.#subvolumes.root}/volumes`)) {
       const withPath: ScrubTarget["withPath"] = (use) =>
         this.#subvolumes.withVolumeLock(volume, async () => {
-          // Check only now whether this node has the volume's writable data or a standby copy, because that can change
-          // during a scrub of several hours.
+          // Determine here, not before the scrub, whether this node has the volume's writable data or a standby copy. A
+          // scrub takes hours, and the volume can move meanwhile.
           const part = (await exists(this.#subvolumes.dataPath(volume))) ? "data" : "copy";
           const path = await this.#subvolumes.pathOf(volume, part);
           if (path !== undefined) await use(path, part);
@@ -45,6 +45,7 @@ export class Scrubber {
       const damage = await this.#subvolumes.withVolumeLock(volume, () => this.#damageOf(volume));
       if (damage !== undefined) volumes.push({ volume, part: damage.part, file: damage.file });
     }
+    // Report nothing if the data of all damaged volumes has been replaced since the scrub.
     return volumes.length === 0 && record.damaged.length > 0 ? undefined : { volumes };
   }
 

@@ -93,8 +93,8 @@ export class PoolSpaceManager {
   }
 
   /**
-   * Grows the image if `extraBytes` more would not fit, and returns the new measurements. It waits for a running shrink
-   * only if the image has to grow.
+   * Grows the image if `extraBytes` more would not fit, and returns the new measurements. The lock is taken only if the
+   * image has to grow, so that other calls do not wait for a running shrink.
    */
   async growIfNeeded(extraBytes = 0): Promise<BudgetInput> {
     const input = await this.measure();

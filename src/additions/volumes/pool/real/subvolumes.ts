@@ -23,8 +23,8 @@ export class Subvolumes {
   /** The lock keys are a volume's name, "receive VOLUME" for an incoming copy, and "" for the whole file system. */
   readonly locks = new KeyedMutex();
   /**
-   * Caches snapshot details by volume and name, because a snapshot never changes. `stamp` detects that a name has been
-   * reused for a new snapshot.
+   * Caches snapshot details by volume and name, because a snapshot never changes. `stamp` is the inode number and ctime
+   * of the snapshot's directory. It changes if the name is reused for a new snapshot.
    */
   readonly #snapshotCache = new Map<string, Map<string, { stamp: string; subvolume: Subvolume }>>();
 
@@ -58,7 +58,10 @@ export class Subvolumes {
     return true;
   }
 
-  /** Runs `action` under the volume's lock, after completing or undoing an interrupted `create` or `clone`. */
+  /**
+   * Runs `action` under the volume's lock. First cleans up any `data.old` or `data.new` subvolume that a crash left
+   * behind while the data was being created or replaced.
+   */
   async withVolumeLock<T>(volume: string, action: () => Promise<T>): Promise<T> {
     const data = this.dataPath(volume);
     await this.open();
@@ -139,8 +142,8 @@ export class Subvolumes {
   }
 
   /**
-   * Preserves the volume's current data as the snapshot `keepAs`, unless that snapshot already equals it. Returns false
-   * if the volume has no data.
+   * Preserves the volume's current data as the snapshot `keepAs`, unless an up-to-date snapshot with that name exists.
+   * Returns false if the volume has no data.
    */
   async preserveAsSnapshot(volume: string, keepAs: string): Promise<boolean> {
     if (!(await exists(this.dataPath(volume)))) return false;

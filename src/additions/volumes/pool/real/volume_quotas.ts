@@ -43,7 +43,7 @@ export class VolumeQuotas {
   async setLimit(volume: string, path: string, sizeBytes: number): Promise<void> {
     const { usedBytes } = await showQuota(path);
     // Set the quota above the current usage. A volume that arrives from another node may already use more than
-    // `sizeBytes`, and would otherwise be unwritable until `planAdjustment` has measured it.
+    // `sizeBytes`, and would otherwise be unwritable until `planAdjustment` raises its quota.
     const quotaBytes = Math.ceil(Math.max(sizeBytes, usedBytes + sizeBytes / 10));
     await btrfs("qgroup", "limit", String(quotaBytes), path);
     const { id } = await showSubvolume(path);
@@ -56,8 +56,8 @@ export class VolumeQuotas {
    */
   async restoreHoles(path: string, sizeBytes: number): Promise<void> {
     if ((await showQuota(path)).usedBytes <= sizeBytes) return;
-    // The files themselves may fit, with the excess taken up by partly overwritten extents. Punching holes would then
-    // only delay the failover.
+    // Stop if the files themselves fit in the volume. The excess then comes from partly overwritten extents, so
+    // punching holes would not help, and would delay the failover that needs this clone.
     if ((await fileBytesOf(path).catch(() => 0)) <= sizeBytes) return;
     await punchHoles(path, punchHolesTimeoutSeconds);
     await syncFileSystem(path);
@@ -84,7 +84,8 @@ export class VolumeQuotas {
     capacityBytes: number,
   ): Promise<(() => Promise<void>) | undefined> {
     const { entry, referencedBytes } = await this.#read(volume, path);
-    // Use the larger size, because an expansion updates the pool before the PersistentVolume.
+    // `capacityBytes` comes from the PersistentVolume, which is updated last during an expansion. So keep the cached
+    // size if it is larger.
     const sizeBytes = Math.max(capacityBytes, entry.sizeBytes ?? 0);
     if (sizeBytes !== entry.sizeBytes) entry.lastMeasurement = undefined;
     entry.sizeBytes = sizeBytes;

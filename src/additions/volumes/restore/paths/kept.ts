@@ -1,4 +1,4 @@
-/** Finds the files that a restore leaves alone, because its backup excluded them. */
+/** Finds the files that match a backup's exclude patterns. A restore leaves these files unchanged. */
 import type { RestoreFiles } from "../files.ts";
 
 /** A compiled exclude pattern: one regular expression per path segment, or undefined for "**". */
@@ -20,7 +20,7 @@ function segmentExpression(segment: string): RegExp {
   try {
     return new RegExp(`^${source}$`, "su");
   } catch {
-    // A range that runs backwards matches nothing.
+    // A reversed range such as [z-a] is invalid in a RegExp. Return an expression that matches nothing.
     return /(?!)/;
   }
 }
@@ -33,8 +33,8 @@ function compile(pattern: string): Pattern {
 }
 
 /**
- * Matches a directory entry's name against the pattern, and returns the possible remainders of the pattern for the
- * entry's children. An empty remainder means that the entry itself matches.
+ * Matches a directory entry's name against the first segment of the pattern. Returns the remaining patterns to try on
+ * the entry's children, of which "**" can produce several. An empty remainder means that the entry itself is excluded.
  */
 function remaindersAfter(pattern: Pattern, name: string): Pattern[] {
   const [first, ...remainder] = pattern;
@@ -43,8 +43,9 @@ function remaindersAfter(pattern: Pattern, name: string): Pattern[] {
 }
 
 /**
- * The topmost entries below `root` that match one of restic's patterns, relative to `root`. A pattern that starts with
- * "/" is anchored at `root`. Symbolic links are not followed, and only directories that can contain a match are read.
+ * Returns the entries below `root` that match an exclude pattern, as relative paths. The contents of a matching
+ * directory are not listed. A pattern that starts with "/" is anchored at `root`. Symbolic links are not followed, and
+ * only directories that can contain a match are read.
  */
 export async function findExcluded(
   files: Pick<RestoreFiles, "list" | "kindOf">,

@@ -75,6 +75,7 @@ function nodeWithBackup(saved: Tree, changes: Partial<RestoreFiles> = {}, option
     ...{ clock: realClock, random: new SeededRandom(1), log, ...options },
   });
   const snapshot = { id: "a", time: "", tags: [], root: "saved" };
+  // Restores from the backup, or from the trash entry `trashId`. Returns the file trees that were moved to the trash.
   const restore = async (scope: PathScope, trashId?: string) => {
     const source = trashId ? { trashId } : { repository: { to: `${testRoot}/data/backups`, password: "" }, snapshot };
     const { stageId } = await node.stage({ ...scope, source }, { signal: new AbortController().signal, report() {} });
@@ -133,6 +134,7 @@ test("restores into a mount point without replacing the directory itself", async
     },
   );
   await expect(crashingNode.restore({ path })).rejects.toThrow("power cut");
+  // Add a directory whose name is not valid UTF-8.
   mkdirSync(Buffer.concat([Buffer.from(`${path}/caf`), Buffer.of(0xe9)]));
   const trashed: string[][] = [];
   const { restore } = nodeWithBackup(

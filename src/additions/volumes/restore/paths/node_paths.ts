@@ -39,7 +39,9 @@ export interface NodePathsOptions {
   readonly trash: Pick<Trash, "put" | "list">;
   /** Wherry's and Docker's own directories. A restore writes nothing inside them. */
   readonly protectedDirectories: () => Promise<readonly string[]>;
-  /** Finds the pods that use the path. `running` names one that may be running. */
+  /**
+   * Finds the pods that mount the path. `running` is the name of a pod whose running containers may be using the path.
+   */
   readonly findUse: (path: string) => Promise<{ podUids: string[]; running?: string | undefined }>;
   /** Whether the path has a hold, which keeps pods that use it from starting during a restore. */
   readonly isHeld: (path: string) => Promise<boolean>;
@@ -65,13 +67,17 @@ interface Stage {
 
 /** The name of the work directory, which contains the staged data and the trash. Backups exclude this name. */
 const workDirectoryName = ".wherry-restore";
-/** Entries that a new file system or a fresh Git clone has. They do not count as a workload's data. */
+/**
+ * Entries that often exist in an otherwise empty directory, such as a new file system or a fresh Git clone. They do not
+ * count as a workload's data.
+ */
 export const placeholderNames = ["lost+found", ".gitkeep", ".keep", ".gitignore"];
 
 const nameOf = (path: string) => path.slice(path.lastIndexOf("/") + 1);
 const stagePathIn = (workDirectory: string, target: string) => `${workDirectory}/stage-${pathDigest(target)}`;
 /** The path and the directories above it, nearest first. The last one is "", the root. */
 const pathAndAncestors = (path: string): string[] => (path === "" ? [""] : [path, ...pathAndAncestors(parentOf(path))]);
+/** Creates an error whose reason tells the client that no data was changed, so the pods may start again. */
 const nothingChangedError = (message: string, code = 409) => new StatusError(code, unsafePathReason, message);
 
 export function servePaths(handlers: OperationHandlers, options: NodePathsOptions): void {
@@ -116,7 +122,7 @@ export class NodePaths {
         if (kind === undefined || kind === "symlink")
           throw nothingChangedError(`the backup of ${scope.path} has no data`);
         await files.sync(workDirectory);
-        // Preserve the backup's destination if it is inside the target, because no backup contains it.
+        // Preserve the directory that stores the backups. It may be inside the target, and no backup contains it.
         const keep = [...(scope.keep ?? []), ...("repository" in source ? [source.repository.to] : [])];
         const id = Buffer.from(random.bytes(8)).toString("hex");
         this.#stages.set(id, { id, scope: { ...scope, keep }, target, workDirectory, root });
@@ -281,8 +287,8 @@ export class NodePaths {
   }
 
   /**
-   * Removes the target's stage from every possible work directory, because an earlier attempt may have used another
-   * one. If this fails, the next restore removes the stage.
+   * Removes the target's staged data. Checks every possible work directory, because an earlier attempt may have used a
+   * different location. If the removal fails, the next restore retries it.
    */
   async #tryRemoveStage(target: string): Promise<void> {
     const { files, log } = this.#options;

@@ -24,7 +24,8 @@ function operation<Request, Result>(name: string, request: z.ZodType<Request>, r
 
 const PathState = z.object({
   /**
-   * A directory counts as "nothing" if it has only placeholders such as .gitkeep, or entries that a restore preserves.
+   * What the path contains. Placeholders such as .gitkeep do not count as data, and neither do entries that match
+   * `excludes` or `keep`.
    */
   contains: z.enum(["nothing", "data"]),
   exists: z.boolean(),
@@ -40,7 +41,7 @@ export const hostPathUse = operation(
   z.object({
     /** The node's pods that mount the path and have not finished. */
     podUids: z.array(z.string()),
-    /** A pod, as "NAMESPACE/NAME", whose containers run and may be using the path. */
+    /** A running pod that may be using the path, as "NAMESPACE/NAME". */
     running: z.string().optional(),
     /** A pod that is not in the API, but whose containers still run. Its mounts are unknown. */
     orphaned: z.string().optional(),
@@ -66,14 +67,15 @@ export const stageHostPath: Operation<StagePathRequest, { stageId: string; bytes
 const StageReference = z.object({ path: AbsolutePath, stageId: z.string() });
 
 /**
- * The request to move staged data into place ("commit"). The fields after `path` and `stageId` are recorded in the
- * trash entry of the replaced data.
+ * The request to move staged data into place ("commit"). The replaced data goes to the trash, and the fields below are
+ * stored in its trash entry.
  */
 const CommitPathRequest = StageReference.extend({
   itemId: z.string(),
   namespace: z.string(),
   /** An ID shared by all data that this restore replaces. */
   group: z.string().optional(),
+  // Describes the restored data that takes the old data's place.
   replacement: Replacement.optional(),
 });
 export type CommitPathRequest = z.infer<typeof CommitPathRequest>;

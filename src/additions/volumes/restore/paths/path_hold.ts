@@ -86,8 +86,9 @@ export async function stoppablePodsOf({ client, caller }: VolumeCluster, target:
 
 /**
  * Stops the pods that use a held path. Afterwards, no container uses the path until `releasePathHold` is called.
- * `podUids` limits this to the pods that used the path when the hold was taken. Newer pods need not be stopped, because
- * the hold keeps them from starting.
+ *
+ * If `podUids` is set, only those pods are stopped. Pass the pods that used the path when the hold was taken. Newer
+ * pods need not be stopped, because the hold keeps them from starting.
  */
 export async function stopPathPods(
   cluster: VolumeCluster,
@@ -109,7 +110,10 @@ export async function stopPathPods(
   await deletePodsOf(cluster, [{ subject, pods, whyInUse }], options);
 }
 
-/** Re-creates the pods without a controller that `stopPathPods` deleted, and then removes the hold, if there is one. */
+/**
+ * Removes the hold, if there is one. First re-creates the bare pods (those without a controller) that `stopPathPods`
+ * deleted and saved in the hold.
+ */
 export async function releasePathHold(api: Pick<VolumeCluster, "client" | "clock">, target: NodePath): Promise<void> {
   await recreateSavedPods(api, describePath(target), await pathHoldOf(api.client, target));
   await updatePathHold(api.client, target, () => undefined);

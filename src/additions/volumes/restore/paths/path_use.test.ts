@@ -2,8 +2,8 @@ import { expect, test } from "bun:test";
 import { findPathUse, type PathUseOptions } from "./path_use.ts";
 
 /**
- * Runs `findPathUse` on a node with one running container, which belongs to the pod `uid`. The API has only the mirror
- * pod of a static pod with the UID "static".
+ * Runs `findPathUse` on a node with one running container, which belongs to the pod `uid`. The only pod in the API is a
+ * mirror pod. The corresponding static pod has the UID "static".
  */
 function findUseWithContainerOf(uid: string) {
   const mirror = { metadata: { uid: "mirror", annotations: { "kubernetes.io/config.mirror": "static" } } };

@@ -20,7 +20,8 @@ export interface PathUseOptions {
  * - `orphaned`: the name of a pod that was deleted from the API, but still has a running container.
  */
 export async function findPathUse({ nodeName, client, runtime, files }: PathUseOptions, path: string) {
-  // List containers before pods, so that a container whose pod is missing from the list must belong to a deleted pod.
+  // List containers before pods. With this order, a container without a listed pod belongs to a deleted pod, never to a
+  // pod that was just created.
   const { containers } = await runtime.list();
   const { items } = await client.listAll(podKind, { fieldSelector: `spec.nodeName=${nodeName}` });
   const podUids: string[] = [];

@@ -30,7 +30,10 @@ export type PathRestore = PathTarget &
     readonly group?: string | undefined;
     /** Describes the data that replaces the path's contents. It is recorded in the trash entry. */
     readonly replacement?: Replacement | undefined;
-    /** True if the path had no data, so that the restore can be repeated without --in-place. */
+    /**
+     * True if the path had no data before this restore. If the restore is interrupted, it can then be repeated without
+     * --in-place.
+     */
     readonly isNew?: boolean | undefined;
     /** If true, running Job pods and pods with restartPolicy Never may be stopped too. */
     readonly force?: boolean | undefined;
@@ -86,8 +89,8 @@ export async function stagePath(
         isNewHold = existingHold === undefined;
         return { ...newHold, since: existingHold?.since ?? rfc3339(clock.now()), pods: existingHold?.pods };
       });
-      // Record which pods use the path now. Restoring another volume of the same workload may re-create them before
-      // `stopPods` is called, and the new pods need not be stopped.
+      // Record the pods that use the path now, so that `stopPods` stops only those. They may be replaced earlier, when
+      // the restore stops the pods of another volume. The replacement pods cannot start because of the hold.
       podUids = (await caller.call(nodeName, hostPathUse, { path }).catch(() => undefined))?.podUids;
       return isNewHold;
     },

@@ -7,8 +7,8 @@ import type { RestoreFiles } from "../files.ts";
 import { unsafePathReason } from "../replace_path.ts";
 
 /**
- * The entries to move out of and into one directory. `suffix` is its path below the root, such as "/a/b", or "" for the
- * root itself.
+ * The entries to move out of and into one directory. `subpath` is its path below the root, such as "/a/b", or "" for
+ * the root itself.
  */
 export interface DirectorySwap {
   readonly suffix: string;
@@ -19,9 +19,9 @@ export interface DirectorySwap {
 }
 
 /**
- * Plans the replacement without changing anything. `preservedEntries` are relative to `target`. `staged`
- * is the directory with the restored data. If it is undefined, the plan only lists what a restore would replace. In the
- * result, parents come before their children.
+ * Plans the replacement without changing anything, and returns parent directories before their children.
+ * `preservedEntries` are relative to `target`. `stagedRoot` is the directory with the restored data. Without
+ * `stagedRoot`, the plan lists only the outgoing entries.
  */
 export async function planSwap(
   files: RestoreFiles,

@@ -15,7 +15,8 @@ function ifMissing<T>(fallback: T): (error: unknown) => T {
 }
 
 /**
- * Decodes a file name. If it is not valid UTF-8, each byte from 0x80 up becomes a lone surrogate, so no data is lost.
+ * Decodes a file name. If it is not valid UTF-8, each byte from 0x80 up becomes a lone surrogate, so that `encodePath`
+ * can recover the original bytes.
  */
 const decodeName = (name: Uint8Array): string =>
   isUtf8(name)
@@ -37,8 +38,8 @@ async function copyAttributes(from: string, to: string): Promise<void> {
 }
 
 /**
- * The real file operations. Slow ones run in child processes, so that they do not occupy the I/O threads that the store
- * needs.
+ * The real file operations. Slow operations run in child processes, so that they do not occupy the I/O threads that the
+ * store needs.
  */
 export const realRestoreFiles: RestoreFiles = {
   async kindOf(path) {
@@ -88,7 +89,8 @@ export const realRestoreFiles: RestoreFiles = {
 
   async linkOrCopyTree(from, to) {
     try {
-      // Link a single file directly instead of running cp, because an exclude pattern can match thousands of files.
+      // Hard-link a regular file directly. Starting cp for each file would be slow, because the caller may pass
+      // thousands of files, one at a time.
       if ((await lstat(encodePath(from))).isFile()) await link(encodePath(from), encodePath(to));
       else await realRestoreFiles.linkTree(from, to);
     } catch {

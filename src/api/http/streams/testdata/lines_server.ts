@@ -2,7 +2,8 @@
  * A test server that pull_stream.test.ts runs on Bun and on Deno. It prints its port and CA, and serves numbered lines
  * of 1 KiB.
  * - `/lines/NAME?count=N` sends N lines and then waits forever. Add `after=end` to finish, or `after=fail` to throw.
- * - The `piped` parameter adds a TransformStream, which forces the HTTP server to use the ordinary ReadableStream API.
+ * - The `piped` parameter adds a TransformStream, which forces the HTTP server to read the body as an ordinary
+ *   ReadableStream, without its fast path for `pullStream`.
  * - `/state/NAME` reports the state of the response with that name, and `/abort/NAME` aborts the response.
  */
 

@@ -11,6 +11,7 @@ const call = (url: string, init: ClientInit = {}) =>
     .then((response) => response.text())
     .catch((error: unknown) => describeError(error).replace(/127\.0\.0\.1:\d+/, "HOST"));
 
+/** These calls hang until the end of the script, to show that they do not delay the other calls. */
 const stuckCallsAbort = new AbortController();
 const stuckCalls = Array.from({ length: 20 }, () => call(`${httpUrl}/no-headers`, { signal: stuckCallsAbort.signal }));
 const calls = {

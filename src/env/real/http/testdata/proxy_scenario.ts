@@ -20,9 +20,11 @@ for (const url of [httpUrl, httpsUrl]) {
   const socket = await commandWebSocketClient.connect(url.replace(/^http/, "ws"), { protocols: [], tls });
   for await (const message of socket.messages) results.push(new TextDecoder().decode(message));
 }
-// A server's requests inside the cluster bypass the proxy, which would reject this address.
+// In-cluster requests bypass the proxy. The test proxy rejects the address 0.0.0.0, so this request succeeds only if it
+// connects directly.
 results.push(await (await clusterHttpClient().fetch(httpUrl.replace("boat.invalid", "0.0.0.0"))).text());
-// The server's certificate is verified through a tunnel too.
+// The server's certificate is also verified through a CONNECT tunnel, so a request with the wrong server name must
+// fail.
 const headers = { "impersonate-group": joinHeaderValues(["a", "b"]) };
 const wrongNameRequest = realHttpClient.fetch(httpsUrl, { headers, tls: { caPem, serverName: "other.invalid" } });
 results.push(await wrongNameRequest.then(String, () => "refused"));

@@ -1,8 +1,8 @@
 /**
- * Runs one host's LoadBalancerAddresses, and reads one command per line:
- * - "hold ADDRESS...": assigns the addresses as shared, so that other hosts may take them over.
- * - "keep ADDRESS...": assigns the addresses exclusively.
- * - "look ADDRESS...": probes the addresses with ARP, and prints the addresses that have replied.
+ * Runs LoadBalancerAddresses for one host, and reads one command per line:
+ * - "set-movable ADDRESS...": sets this host's addresses, and allows other hosts to take them over.
+ * - "set-fixed ADDRESS...": sets this host's addresses, which no other host may take over.
+ * - "probe ADDRESS...": probes the addresses with ARP, and prints the addresses that have replied.
  */
 import { createInterface } from "node:readline";
 import type { Log } from "../../../log.ts";

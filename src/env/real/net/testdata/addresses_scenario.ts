@@ -72,14 +72,15 @@ try {
   await until("a neighbour", async () => (await second.send("look 192.0.2.13")) === "192.0.2.13");
   assert.equal(await second.send("look 198.51.100.1"), "not probed: 198.51.100.1");
 
-  // Neighbours update their ARP caches at once, although the old entry has not expired.
+  // Move the address from host A to host B (an empty list removes a host's addresses). The client updates its ARP cache
+  // at once, although the old entry has not expired.
   assert.equal(await second.send(`hold ${address}`), "held");
   assert.equal(await first.send("hold"), "held");
   await until("the neighbour to follow", () => cachedMac() === b.mac);
   assert.ok(isReachable());
   assert.deepEqual([hasAddress(a), hasAddress(b)], [false, true]);
 
-  // If the process dies, addresses added with `hold` are removed, and those added with `keep` stay.
+  // If the process dies, its movable addresses are removed, but its fixed addresses stay.
   second.child.kill("SIGKILL");
   await until("the address to be given up", () => !hasAddress(b));
   assert.equal(await first.send(`keep ${address}`), "held");

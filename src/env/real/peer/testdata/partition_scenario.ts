@@ -1,7 +1,7 @@
 /**
- * Connects two peers in separate network namespaces with a veth pair, and partitions them in several ways. Run it as
- * `unshare -n bun partition_scenario.ts`. Prints one JSON line per partition, with the time that both peers took to
- * detect it and to reconnect.
+ * Connects two peers in separate network namespaces with a veth pair, and partitions them in several ways. The "near"
+ * peer runs in this process, and the "far" peer in a child process. Run this script as `unshare -n bun
+ * partition_scenario.ts`. For each partition, it prints a JSON line with the detection time and the reconnection time.
  */
 import { spawn, spawnSync } from "node:child_process";
 import { readlinkSync } from "node:fs";
@@ -48,7 +48,9 @@ const farStatus = async (): Promise<Side> => {
   farProcess.stdin.write("tell\n");
   return JSON.parse((await replies.next()).value ?? "");
 };
-/** Waits until both sides are connected or disconnected, and returns the time of the later change. */
+/**
+ * Waits until both sides report the given `isConnected` value. Returns the time at which the slower side changed state.
+ */
 const waitForBothSides = async (isConnected: boolean): Promise<number> => {
   const endMs = realClock.now() + 15_000;
   while (true) {

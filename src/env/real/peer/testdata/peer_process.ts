@@ -1,6 +1,7 @@
 /**
- * A peer in a separate process, on Bun or Deno. The first line of standard input configures it, and it responds to each
- * further line with its status. It sends a numbered frame every 50 ms.
+ * Runs one side of a peer connection in a separate process, on Bun or Deno. The first line of standard input is the
+ * configuration, as JSON. Each further line makes the process print its status. The process sends a numbered frame to
+ * the other side every 50 ms.
  */
 import process from "node:process";
 import { createInterface } from "node:readline";

@@ -21,6 +21,7 @@ const router = spawn("unshare", ["-n", "sleep", "600"]);
 const pods: ChildProcess[] = [spawn("unshare", ["-n", "sleep", "600"]), spawn("unshare", ["-n", "sleep", "600"])];
 const pidOf = (child: ChildProcess) => child.pid ?? assert.fail("no process");
 try {
+  // Wait until each child process has entered its own network namespace.
   for (const child of [router, ...pods])
     while (run("readlink", `/proc/${pidOf(child)}/ns/net`) === run("readlink", "/proc/self/ns/net")) run("true");
   const routerPid = pidOf(router);
@@ -47,7 +48,8 @@ try {
   await network.attach("uid-1", first, "10.42.0.2/24");
   await network.attach("uid-2", second, "10.42.0.3/24");
   await network.attach("uid-1", first, "10.42.0.2/24");
-  // "Connection refused" proves that packets pass in both directions.
+  // Connects to a closed port. "Connection refused" proves that packets pass in both directions. Exit code 124 is a
+  // timeout, which means that the packets were dropped.
   const connect = (address: string) => ["timeout", "3", "bash", "-c", `echo > /dev/tcp/${address}/9`];
   const assertReaches = (pid: number, address: string) => {
     const result = runInNetns(pid, ...connect(address));
@@ -61,7 +63,7 @@ try {
   const fromNode = spawnSync("bash", ["-c", "echo > /dev/tcp/10.42.0.2/9"], { encoding: "utf8", timeout: 3000 });
   assert.match(fromNode.stderr, /Connection refused/, "the node reaches a pod");
 
-  // A pod can reach a Service IP whose endpoint is on the same bridge, including the pod itself.
+  // A pod can reach a Service whose endpoint is on the same bridge, even if the endpoint is the pod itself.
   run("nft", "add", "table", "ip", "test_nat");
   run("nft", "add chain ip test_nat prerouting { type nat hook prerouting priority dstnat; }");
   run("nft", "add rule ip test_nat prerouting ip daddr 10.43.0.9 dnat to 10.42.0.2");
@@ -182,7 +184,8 @@ try {
     assert.match(withoutTool, /legacy iptables rules.*iptables-legacy is missing.*Install it/);
     assert.equal(await problemsAfterFullCheck(), "");
   }
-  // A table that another process owns must be changed by an administrator. nft 0.9.8 does not support owners.
+  // If another process owns a table, Wherry cannot change it and reports a problem instead. This part is skipped if nft
+  // does not support the `owner` flag, as in version 0.9.8.
   if (spawnSync("nft", ["-c", "add table inet firewalld { flags owner; }"]).status === 0) {
     const owner = spawn("nft", ["-i"], { stdio: ["pipe", "ignore", "ignore"] });
     owner.stdin.write("add table inet firewalld { flags owner; }\n");

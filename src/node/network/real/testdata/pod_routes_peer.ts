@@ -11,6 +11,7 @@ const log: Log = { debug() {}, info() {}, warn() {}, error() {}, with: () => log
 const pod = spawn("unshare", ["-n", "sleep", "600"]);
 const pid = pod.pid ?? assert.fail("no process");
 const namespaceOf = (process: string) => execFileSync("readlink", [`/proc/${process}/ns/net`], { encoding: "utf8" });
+/** Wait until the pod's process has entered its own network namespace. */
 while (namespaceOf(String(pid)) === namespaceOf("self")) execFileSync("true");
 const network = createPodNetwork(log, "169.254.43.1", "/dev/shm/wherry-peer.key");
 const podCidr = "10.42.1.0/24";

@@ -18,6 +18,7 @@ const log: Log = {
 };
 const run = (command: string, ...args: string[]) => execFileSync(command, args, { encoding: "utf8", stdio: "pipe" });
 const children: ChildProcess[] = [];
+/** Creates a network namespace, and returns a function that runs a command in it. */
 function createNamespace(): (
   ...command: string[]
 ) => ReturnType<typeof spawnSync> & { stdout: string; stderr: string; pid: number } {
@@ -116,6 +117,7 @@ try {
   };
   const ping = (bytes: number) => pod("ping", "-c1", "-W1", "-M", "do", "-s", String(bytes - 28), "10.42.1.2");
   runChecked(router, "ip link set far mtu 1300");
+  // Use a new instance, because the first instance has cached the old path MTU.
   const secondNetwork = createPodNetwork(log, "169.254.43.1", "/dev/shm/wherry-test.key");
   await secondNetwork.prepareNode({ podCidr: "10.42.0.0/24", ...shared });
   await secondNetwork.setRoutes(routesFor("auto"), thisNode);

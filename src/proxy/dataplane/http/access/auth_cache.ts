@@ -33,7 +33,7 @@ export class AuthCache {
     this.#delete(key);
     const lifetimeMs = lifetimeOf(response, settings, this.#clock.now());
     if (!(lifetimeMs > 0)) return;
-    // Copy the headers, because a substring would keep the entire response in memory.
+    // Copy the header strings. They are substrings of the raw response, and would otherwise keep all of it in memory.
     const headers = response.headers.map((text) => Buffer.from(text, "latin1").toString("latin1"));
     const bytes = headers.reduce((sum, text) => sum + text.length + 32, entryOverheadBytes);
     const expiresMs = this.#clock.monotonicMs() + lifetimeMs;

@@ -26,12 +26,15 @@ const defaultHeaders: AuthSubrequest["headers"] = [
 /** Authentication services trust these headers to come from the proxy, so a client must not supply them. */
 const proxyOnlyHeaderPattern = /^(x-forwarded-|x-original-|forwarded$)/;
 
-/** The statuses to which nginx's `add_header` applies unless it is marked `always`. */
+/**
+ * By default, the authentication service's cookies are added only to responses with these statuses. This matches
+ * nginx's `add_header` without `always`.
+ */
 const cookieStatuses = [200, 201, 204, 206, 301, 302, 303, 304, 307, 308];
 
 /**
- * Builds the subrequest's headers. If the route verifies client certificates, `certificate` holds the ssl-client-*
- * headers.
+ * Builds the subrequest's headers. If the route verifies client certificates, `certificateHeaders` holds the
+ * ssl-client-* headers.
  */
 export function subrequestHeaders(
   { headers: configuredHeaders }: AuthSubrequest,
@@ -54,8 +57,8 @@ export function subrequestHeaders(
 }
 
 /**
- * Returns a header change that strips client-supplied copies of the identity headers, which only the authentication
- * service may set.
+ * Returns a header change that removes any identity headers sent by the client. Identity headers are the configured
+ * `responseHeaders`, such as X-User. Only the authentication service may set them.
  */
 export function stripIdentityHeaders({ responseHeaders }: AuthSubrequest, request: ClientRequest): HttpHeaderChange {
   return { remove: spellingsOf(responseHeaders, request) };
@@ -104,8 +107,8 @@ export function signInRedirect(url: string, variables: RequestVariables, cookies
 const headersNamed = (name: string, values: readonly string[]): Headers => values.flatMap((value) => [name, value]);
 
 /**
- * Decodes a raw (Latin-1) header value as UTF-8 if it is valid UTF-8. This is needed because the values in a header
- * change are encoded as UTF-8 when they are sent.
+ * Reinterprets a raw header value, which was read as Latin-1, as UTF-8 if possible. Without this step, the value would
+ * be double-encoded, because changed headers are sent as UTF-8.
  */
 function decodeHeaderValue(value: string): string {
   const bytes = Buffer.from(value, "latin1");

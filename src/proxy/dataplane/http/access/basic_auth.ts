@@ -28,7 +28,7 @@ export class Passwords {
   readonly #verifiedPasswords = new Set<string>();
   /**
    * Password checks in progress. A browser sends many requests with the same password at once, and these requests share
-   * one check.
+   * one check. The result is "busy" if the queue was too full or too slow to run the check.
    */
   readonly #pendingChecks = new Map<string, Promise<boolean | "busy">>();
   readonly #queue: FairQueue;

@@ -17,6 +17,7 @@ const pki = new TestPki();
 const { issue, openssl, read } = pki;
 
 beforeAll(() => {
+  // The arguments are the name, the subject, the issuer (undefined for self-signed) and the extensions.
   issue("root", "/O=Shop/CN=Root", undefined, ca);
   issue("first", "/CN=First", "root", ca);
   issue("second", "/CN=Second", "first", ca);
@@ -28,10 +29,11 @@ beforeAll(() => {
   issue("stranger", "/CN=ann");
   issue("foreignServer", "/CN=server", undefined, "extendedKeyUsage=serverAuth");
   pki.write("root.crl", pki.revocationList("root", ["bob"]));
-  // Another tenant's CA, with the same name as the first.
+  // "rival" is another tenant's CA with the same subject as "root". It issues eve's certificate, which claims to be
+  // ann.
   issue("rival", "/O=Shop/CN=Root", undefined, ca);
   issue("eve", "/CN=ann", "rival");
-  // The client "sent" sends its intermediate CA along with its own certificate.
+  // The client "withChain" sends its intermediate CA along with its own certificate.
   pki.write("sent.key", read("depth1.key"));
   pki.write("sent.crt", read("depth1.crt") + read("first.crt"));
 }, 30_000);
@@ -219,9 +221,10 @@ function sharedWithAll(ingress: TestIngress): TestIngress {
 }
 
 /**
- * Serves /team for the namespace "team", whose Ingress is the older one, and /shop for the namespace "shop". The
- * options are host names: `team` and `shop` for those two Ingresses, and `owned` for a host that a third namespace
- * shares with all others.
+ * Serves two tenants: /team from the namespace "team", and /shop from the namespace "shop". The "team" Ingress is
+ * older. The options are host names:
+ * - `team` and `shop` are the hosts of the two Ingresses.
+ * - `owned` is a host that belongs to a third namespace, which shares it with all other namespaces.
  */
 function serveTenants(teamSecret: StringMap, { owned = "", team = "", shop = "" }: Partial<StringMap> = {}) {
   bench.secrets.set("team/ca", teamSecret);

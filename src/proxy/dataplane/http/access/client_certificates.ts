@@ -8,8 +8,9 @@ import { type AccessRequest, type AccessVerdict, denied, spellingsOf } from "./v
 type Header = { readonly name: string; readonly value: string };
 
 /**
- * The result of checking a client's certificate. If it is accepted, this holds its subject and the headers for the
- * backend. "misdirected" means that the TLS handshake did not request a certificate from the route's CA.
+ * The result of checking a client's certificate. An accepted certificate yields its subject and the headers for the
+ * backend. "misdirected" means that the TLS handshake did not ask the client for a certificate issued by the route's
+ * CA.
  */
 type Outcome = { readonly subject: string; readonly headers: readonly Header[] } | "rejected" | "misdirected";
 
@@ -31,12 +32,13 @@ export class ClientCertificates {
     const pattern = compilePattern(filter.subjectPattern, "anywhere");
     const verdict = () =>
       outcome !== anonymousOutcome && Array.isArray(pattern?.(outcome.subject)) ? allowVerdict : denied(403);
+    // If the regular expression engine is still loading, wait for it.
     return patternsLoading()?.then(verdict) ?? verdict();
   }
 
   /**
-   * Returns the ssl-client-* headers. If there are several client certificate filters, uses the last, which is the
-   * route's own.
+   * Returns the ssl-client-* headers. A route can also inherit client certificate filters from its host. The last
+   * filter is used, because the route's own filter comes last.
    */
   headers({ client, match }: AccessRequest): readonly Header[] {
     const filter = match.route.filters?.findLast((candidate) => candidate.type === "clientCertificate");
@@ -85,7 +87,10 @@ function outcomeWithHeaders(
   return { subject, headers: headers.filter(({ value }) => value !== "") };
 }
 
-/** Converts the runtime's format (one escaped component per line, undefined if empty) to RFC 2253, as nginx does. */
+/**
+ * Formats a distinguished name according to RFC 2253, as nginx does. `lines` comes from X509Certificate. It has one
+ * escaped component per line, and is undefined for an empty name.
+ */
 function distinguishedName(lines: string | undefined): string {
   const components = (lines ?? "").split("\n").map((line) => line.split(" + ").reverse().join("+"));
   const hexEscape = (text: string) => Buffer.from(text).toString("hex").toUpperCase().replace(/../g, "\\$&");

@@ -3,8 +3,8 @@ import { createHash } from "node:crypto";
 import { setImmediate } from "node:timers/promises";
 
 /**
- * The MD5 and SHA schemes of crypt(3). Each function hashes a password with the salt and round count of the `stored`
- * hash, and returns the result in the same format.
+ * The MD5 and SHA schemes of crypt(3). Each scheme takes the salt and round count from `storedHash`, hashes the
+ * password, and returns the result in the same format.
  */
 
 export const cryptAlphabet = "./0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz";

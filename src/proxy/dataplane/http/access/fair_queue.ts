@@ -7,7 +7,7 @@ export interface FairQueueLimits {
   readonly maxWaitMs: number;
 }
 
-/** Runs one job at a time and serves clients round robin, so that one client's jobs do not starve another's. */
+/** Runs one job at a time and serves clients round robin, so that no client can starve the others. */
 export class FairQueue {
   readonly #clock: Clock;
   readonly #limits: FairQueueLimits;
@@ -21,7 +21,10 @@ export class FairQueue {
     this.#limits = limits;
   }
 
-  /** Runs a job in its turn. Returns "busy" without running the job if the queue is full or the wait was too long. */
+  /**
+   * Queues a job and returns its result. Returns "busy" without running the job if the queue is full or the wait was
+   * too long.
+   */
   async run<T>(client: string, job: () => Promise<T>): Promise<T | "busy"> {
     const queuedMs = this.#clock.monotonicMs();
     if (this.#isRunning) {

@@ -24,8 +24,8 @@ interface RoutingResult {
 }
 
 /**
- * Routes a request with the routes of the HTTPS or HTTP Ingress listener. Returns undefined if that listener does not
- * exist.
+ * Routes a request inside this proxy, as if it had arrived at the HTTPS or HTTP Ingress listener. Returns undefined if
+ * that listener does not exist.
  */
 export type LocalRouter = (
   client: Client,
@@ -44,7 +44,7 @@ export interface ForwardAuthOptions {
  * authentication service.
  */
 const maxInFlight = 1024;
-/** The same limit for one client of a route. */
+/** The maximum number of subrequests in flight for one client of a route. */
 const maxInFlightPerClient = 512;
 const logIntervalMs = 60_000;
 const dotDotSegmentPattern = /(\/|\\|%2f|%5c)(\.|%2e){2}($|[/\\;]|%2f|%5c)/i;
@@ -65,7 +65,7 @@ export class ForwardAuthenticator {
     this.#cache = new AuthCache(options.clock);
   }
 
-  /** Whether the request is a subrequest that the proxy routes itself. */
+  /** Whether this authenticator created the request as a subrequest. */
   isSubrequest(request: ClientRequest): boolean {
     return this.#subrequests.has(request);
   }
@@ -119,7 +119,7 @@ export class ForwardAuthenticator {
       length: 0,
       upgrade: undefined,
     };
-    // A variable must not move the subrequest outside the configured path.
+    // Reject "..", so that a client cannot use a variable in the URL to escape the configured path.
     if (dotDotSegmentPattern.test(head.target.replace(/\?.*/, ""))) return { status: 403, headers: [] };
     if ("backend" in service) {
       const backend = match.data.filterBackends.get(service.backend);
@@ -132,6 +132,7 @@ export class ForwardAuthenticator {
       const authority = (host && variables.expandUrl(host.value)) || service.authority;
       return sendSubrequest(backend, { ...head, authority }, clock, subrequest.timeoutMs);
     }
+    // The authentication URL points to an Ingress of this proxy, so route the subrequest locally.
     const host = service.fixedHost ?? ownHostFor(request.host, service.ownHosts);
     const routeFor = (routedHost: string) => {
       const authority = service.fixedHost ?? request.host;
@@ -201,9 +202,10 @@ export class ForwardAuthenticator {
 }
 
 /**
- * Returns the host name for routing a subrequest: the entry of `ownHosts` (the protected Ingress's hosts) that matches
- * the request's host, or "". The request's host cannot be used directly, because a wildcard or hostless route also
- * matches the hosts of other Ingresses. A client could then choose one of those Ingresses to approve its request.
+ * Returns the host name to use when routing a subrequest. `ownHosts` lists the hosts of the protected Ingress. The
+ * result is the entry that matches `host`, or "" if there is none. Using the request's host directly would be unsafe. A
+ * wildcard or hostless route also matches the hosts of other Ingresses, so a client could choose one of those Ingresses
+ * to approve its request.
  */
 function ownHostFor(host: string, ownHosts: readonly string[]): string {
   return [host, `*${host.replace(/^[^.]+/, "")}`].find((name) => ownHosts.includes(name)) ?? "";

@@ -5,13 +5,13 @@ import { desCrypt } from "./des_crypt.ts";
 import { digest, md5Crypt, shaCrypt } from "./digest_crypt.ts";
 
 /**
- * The maximum password length, because the cost of the MD5 and SHA schemes grows with it. htpasswd itself accepts only
- * 255 bytes.
+ * Passwords are limited to this length, because the MD5 and SHA schemes get slower as the password grows. The htpasswd
+ * tool itself accepts only 255 bytes.
  */
 const maxPasswordBytes = 1024;
 /**
- * The number of password bytes that bcrypt uses. Passwords are truncated here, because Bun would pre-hash a longer
- * password instead of truncating it.
+ * bcrypt uses only this many bytes of a password. `matchesBcrypt` truncates longer passwords itself, because Bun would
+ * pre-hash them instead.
  */
 const bcryptBytes = 72;
 

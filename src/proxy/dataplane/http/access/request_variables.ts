@@ -31,8 +31,8 @@ export class RequestVariables {
 
   /** Expands a template for a request target or a Location header, percent-encoding unsafe characters. */
   expandUrl(template: string): string {
-    // Encode "?", "#" and "&" so that a variable cannot start a query or fragment, except in the variables that hold
-    // the request's own query. $uri is already decoded, so its "%" must be encoded too.
+    // Encode "?", "#" and "&" in each value, so that a variable cannot start a query or fragment. Variables that hold
+    // the request's own query are exempt. $uri is already decoded, so its "%" must be encoded too.
     const encodedValueOf = (name: AuthVariable) => {
       if (["request_uri", "is_args", "args", "query_string"].includes(name)) return this.get(name);
       return percentEncode(this.get(name), name === "uri" ? /[%?#&]/g : /[?#&]/g);
@@ -82,6 +82,7 @@ export class RequestVariables {
   }
 }
 
+/** Parses a variable of the form `http_NAME`, `arg_NAME` or `cookie_NAME`. */
 function namedVariable(variable: string): HttpVariable {
   const name = variable.slice(variable.indexOf("_") + 1);
   if (variable.startsWith("http_")) return { variable: "header", name: name.replaceAll("_", "-") };

@@ -14,7 +14,7 @@ export type SubrequestResult = SubrequestResponse | { readonly failure: string }
 
 const connectTimeoutMs = 5000;
 const maxAttempts = 3;
-/** The largest response body that is read and discarded, so that the connection can be reused. */
+/** The response body is read and discarded so that the connection can be reused, but only up to this size. */
 const maxDiscardedBytes = 64 << 10;
 /** How long to read and discard a response body before giving up on the connection. */
 const discardTimeoutMs = 1000;
@@ -63,6 +63,7 @@ class Subrequest implements UpstreamEvents, EndpointOutcome {
     this.#attempt("it has no ready endpoint, or its name does not resolve");
   }
 
+  /** Sends the request to the next endpoint. If no attempt or endpoint is left, fails with `lastFailure`. */
   #attempt(lastFailure: string): void {
     const endpoint =
       this.#attempts++ < maxAttempts ? this.#backend.balancer.pick("", this.#failedEndpoints) : undefined;
@@ -71,6 +72,7 @@ class Subrequest implements UpstreamEvents, EndpointOutcome {
       return;
     }
     this.#endpoint = endpoint;
+    // If the previous attempt failed on a reused connection, open a new connection this time.
     const idleConnection = this.#isReused
       ? undefined
       : endpoint.takePooledConnection(idempotentMethods.has(this.#head.method));
@@ -106,7 +108,7 @@ class Subrequest implements UpstreamEvents, EndpointOutcome {
       this.#stop(reason);
       return;
     }
-    // A failure on a reused connection does not count against the endpoint, which may just have closed it as idle.
+    // Do not blame the endpoint if a reused connection fails. The endpoint may simply have closed an idle connection.
     if (!this.#isReused) this.#markFailed();
     this.#attempt(reason);
   }

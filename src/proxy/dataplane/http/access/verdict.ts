@@ -5,6 +5,7 @@ import type { Headers } from "../messages/head.ts";
 import type { LiveRoute } from "../routing/live_route.ts";
 import type { Match } from "../routing/route_table.ts";
 
+/** A request that an access filter, such as authentication or a rate limit, must allow or deny. */
 export interface AccessRequest {
   readonly client: Client;
   readonly request: ClientRequest;
@@ -33,7 +34,7 @@ export function denied(status: number, headers: Headers = []): AccessVerdict {
  */
 export const canonicalName = (name: string): string => name.toLowerCase().replace(/[^a-z\d]/g, "-");
 
-/** The request's header names that a backend could confuse with one of `names`. */
+/** Returns the names of the request's headers that a backend could confuse with one of `names`. */
 export function spellingsOf(names: readonly string[], { headers }: ClientRequest): string[] {
   const canonicalNames = new Set(names.map(canonicalName));
   return headers.filter((name, at) => at % 2 === 0 && canonicalNames.has(canonicalName(name)));

@@ -35,7 +35,9 @@ const empty = new Uint8Array();
 /** An HTTP/1.1 connection from a client to the proxy. It serves one request at a time. */
 export class Http1Client implements StreamEvents, Client, ClientConnection, BodySink {
   readonly version = "1.1";
+  /** The underlying TCP connection, which enforces the per-client limits. */
   readonly #link: ClientLink;
+  /** The socket. */
   readonly #wire: Wire;
   readonly #owner: ClientOwner;
   /** The deadline between requests. During a request, the `Exchange` enforces the timeouts instead. */
@@ -49,6 +51,7 @@ export class Http1Client implements StreamEvents, Client, ClientConnection, Body
   #isPaused = false;
   /** The request in flight. */
   #request: RequestHead | undefined;
+  /** The exchange proxies the request in flight and its response. */
   #exchange: ClientEvents | undefined;
   #isRequestComplete = false;
   #mustSendContinue = false;
@@ -58,6 +61,7 @@ export class Http1Client implements StreamEvents, Client, ClientConnection, Body
   #hasClientHalfClosed = false;
   /** If true, no more requests are accepted, and input is discarded. */
   #isClosing = false;
+  /** True once the socket has closed, or another protocol has taken it over. */
   #isDetached = false;
   #discardedBytes = 0;
   /** Caches the last request head, because the next one is often identical. */
@@ -88,7 +92,8 @@ export class Http1Client implements StreamEvents, Client, ClientConnection, Body
 
   peerCertificate(ca: ClientCa): PeerCertificate {
     const peer = this.#link.wire.peerCertificate(ca);
-    // The client may need a new handshake to send the right certificate.
+    // If the trusted client CAs have changed since the handshake, close the connection after this request. The client
+    // can then send the right certificate in a new handshake.
     if (this.#link.wire.isHandshakeOutdated) this.#isKeepAlive = false;
     return peer;
   }
@@ -203,6 +208,7 @@ export class Http1Client implements StreamEvents, Client, ClientConnection, Body
     else if (this.#input === undefined) this.#close();
   }
 
+  /** Parses a request head or body data from `chunk`. Returns the number of bytes consumed. */
   #readPart(chunk: Uint8Array): number {
     try {
       if (this.#request !== undefined) return this.#bodyReader.read(chunk, 0, this);
@@ -285,7 +291,7 @@ export class Http1Client implements StreamEvents, Client, ClientConnection, Body
     const isHttp10 = this.#request?.isHttp10 ?? false;
     const hasBody = this.#request?.method !== "HEAD" && status !== 204 && status !== 304;
     this.#hasResponseStarted = true;
-    // Cancel the half-close timeout: once the response has started, the client gets all of it.
+    // Cancel the half-close timeout, because it only limits the wait for the response to start.
     this.#deadlineMs = noDeadline;
     this.#isChunked = hasBody && length < 0 && !isHttp10;
     if (!this.#isRequestComplete || this.#owner.isDraining || (hasBody && length < 0 && isHttp10))
@@ -322,6 +328,7 @@ export class Http1Client implements StreamEvents, Client, ClientConnection, Body
     this.#wire.reset();
   }
 
+  /** Always returns false, because HTTP/1.1 has no equivalent of HTTP/2's REFUSED_STREAM. */
   decline(): boolean {
     return false;
   }

@@ -19,13 +19,14 @@ import { WireBytes } from "../transport/wire_bytes.ts";
 import type { ClientLink, ClientOwner } from "./client_link.ts";
 import type { Origin } from "./trusted_proxy.ts";
 
-/** The time between the first GOAWAY, which makes the client reconnect, and the final one. */
+/** A graceful shutdown sends two GOAWAY frames, this far apart. The first tells the client to reconnect. */
 const goawayGraceMs = 1000;
 const limits = { maxStreams: 128, streamWindowBytes: 256 << 10, connectionWindowBytes: 1 << 20 };
 const empty = new Uint8Array();
 
 /** An HTTP/2 connection from a client to the proxy. */
 export class Http2Client implements ClientConnection, Http2ConnectionOwner {
+  /** The underlying TCP connection. `link.wire` is its socket. */
   readonly link: ClientLink;
   readonly owner: ClientOwner;
   readonly http2: Http2Connection;
@@ -187,7 +188,8 @@ class Http2Request implements StreamOwner, Client {
   peerCertificate(ca: ClientCa): PeerCertificate {
     const { wire } = this.#connection.link;
     const peer = wire.peerCertificate(ca);
-    // The client may need a new handshake to send the right certificate.
+    // If the trusted client CAs have changed since the handshake, make the client reconnect. It can then send the right
+    // certificate in a new handshake.
     if (wire.isHandshakeOutdated) this.#connection.drain("the client CAs have changed");
     return peer;
   }

@@ -2,6 +2,9 @@ import type { HttpSettings } from "../../../../ingress/http_settings.ts";
 
 /** The current resource usage of one client address, or of all clients together. */
 export class Usage {
+  /**
+   * Identifies the client. The key is "" for the total, and for the usage shared by all proxies in front of this node.
+   */
   readonly key: string;
   connections = 0;
   bufferedBytes = 0;
@@ -39,8 +42,9 @@ export class ClientLimits {
   }
 
   /**
-   * Counts a new connection. Returns undefined if it would exceed a limit. `key` identifies the client. The key is
-   * undefined for a proxy in front of this node, which represents many clients and is subject only to the total limits.
+   * Counts a new connection, and returns its client's usage. Returns undefined if the connection would exceed a limit.
+   * `key` identifies the client. Pass no key for a proxy in front of this node: such a proxy represents many clients,
+   * so only the total limits apply.
    */
   admit(key: string | undefined): Usage | undefined {
     const usage = this.#clients.get(key ?? "") ?? new Usage(key ?? "");
@@ -59,7 +63,7 @@ export class ClientLimits {
     if (--usage.connections === 0) this.#clients.delete(usage.key);
   }
 
-  /** Records that `holder.bufferedBytes` has changed by `bytes`. */
+  /** Records that `connection.bufferedBytes` has changed by `bytes`. */
   charge(usage: Usage, holder: BufferHolder, bytes: number): void {
     usage.bufferedBytes += bytes;
     this.#total.bufferedBytes += bytes;
@@ -81,7 +85,8 @@ export class ClientLimits {
   }
 
   /**
-   * Resets connections until the limits are met, starting with the largest buffer of the client that buffers the most.
+   * Resets connections until the limits are met. Each step resets one client's connection with the largest buffer. If
+   * the total limit is exceeded, the client with the most buffered bytes is chosen.
    */
   #evict(usage: Usage): void {
     // Measure again first. Connections do not report when their buffers shrink, so the recorded values may be too high.

@@ -9,12 +9,13 @@ import type { CheckedConnection, SharedListenerState } from "./edge.ts";
 import { parseProxyHeader } from "./proxy_header.ts";
 import { canonicalAddress, type Origin, originOf } from "./trusted_proxy.ts";
 
-/** The interface that client connections use to call their listener. */
+/** The listener, as seen by the HTTP/1.1 and HTTP/2 protocol handlers. */
 export interface ClientOwner {
   /** Defers a callback until the current socket events have been handled. See `SocketProvider.afterEvents`. */
   readonly afterEvents: (callback: () => void) => void;
   /** Whether the listener is draining. Each connection then closes after its current request. */
   readonly isDraining: boolean;
+  /** Creates an exchange, which proxies one request and its response. */
   exchange(client: Client, request: ClientRequest): ClientEvents;
   /**
    * Hands the connection over to HTTP/2 when the client sends the HTTP/2 preface without ALPN (prior knowledge).
@@ -23,7 +24,7 @@ export interface ClientOwner {
   switchToHttp2(link: ClientLink, initialBytes: Uint8Array): void;
 }
 
-/** The listener that accepted the connection. */
+/** The listener, as seen by a `ClientLink` (an accepted TCP connection). */
 export interface LinkOwner {
   readonly publicListener: PublicListener;
   /** Whether the port has TLSRoutes. If so, the ClientHello must be read before a handshake starts. */
@@ -42,9 +43,10 @@ const empty = Buffer.alloc(0);
  * towards the limits, reads the PROXY header, waits for the TLS handshake, and resets a client that stops reading.
  */
 export class ClientLink implements StreamEvents, CheckedConnection, BufferHolder {
+  /** The socket. */
   readonly wire: AcceptedWire;
   readonly edge: SharedListenerState;
-  /** The protocol handler. Undefined until the connection starts serving HTTP or a TLSRoute. */
+  /** Undefined until the connection starts serving HTTP or a TLSRoute. */
   connection: ClientConnection | undefined;
   bufferedBytes = 0;
   readonly #owner: LinkOwner;
@@ -70,10 +72,7 @@ export class ClientLink implements StreamEvents, CheckedConnection, BufferHolder
     this.#peer = { address: wire.address(), publicListener: owner.publicListener };
   }
 
-  /**
-   * Starts handling the connection, or resets it if a limit is reached. `mayHavePreamble` is true if the listener
-   * supports the PROXY protocol, whose header (the "preamble") precedes all other data.
-   */
+  /** Starts handling the connection, or resets it if a limit is reached. */
   start(mayHavePreamble: boolean): void {
     const { edge, wire } = this;
     const { address } = this.#peer;
@@ -206,6 +205,7 @@ export class ClientLink implements StreamEvents, CheckedConnection, BufferHolder
       return;
     }
     this.#peer = { ...this.#peer, address: canonicalAddress(header.address ?? "") ?? this.#peer.address };
+    // The client's address is now known, so count the connection against that client instead of the load balancer.
     this.#releaseUsage();
     this.#admit(this.#peer.address);
     if (this.#usage === undefined) this.wire.reset();

@@ -32,6 +32,7 @@ describe.each([
   });
   afterEach(() => bench.close());
 
+  // Starts a backend that responds with "<CLIENT_IP SCHEME PORT HOST>", taken from the headers that the proxy adds.
   const echo = () =>
     bench.backend(({ headers }) => {
       const values = ["real-ip", "forwarded-proto", "forwarded-port", "forwarded-host"].map((name) =>
@@ -40,6 +41,7 @@ describe.each([
       return new Response(`<${values.join(" ")}>`);
     });
 
+  // Sends a request, and returns the text between "<" and ">" in the response.
   async function forwardedValuesFor(client: Peer, request = get()): Promise<string> {
     client.received = "";
     await client.send(request).waitForText(">");
@@ -74,6 +76,7 @@ describe.each([
   test("serves the HTTPS routes of an Ingress if a trusted proxy has terminated TLS", async () => {
     const path = { type: "prefix", value: "/" } as const;
     const hostWithRoute = (key: string, body: string) => {
+      // An "answer" filter sends a fixed response.
       const routes: HttpRoute[] = [{ key, path, filters: [{ type: "answer", status: 200, body }], backends: [] }];
       return { name: key.startsWith("ingress") ? "a" : "b", routes };
     };

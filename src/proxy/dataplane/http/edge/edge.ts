@@ -25,7 +25,7 @@ export class SharedListenerState {
   trustedProxies = new CidrSet([]);
   proxyProtocolFrom = new CidrSet([]);
   readonly limits = new ClientLimits(defaultHttpSettings, (limit, client) => this.#warnLimitExceeded(limit, client));
-  /** The file descriptor budget, shared with the Service proxy. */
+  /** The limit on open connections (file descriptors). It is shared with the proxy that forwards Service traffic. */
   readonly budget: ConnectionBudget;
   readonly clock: Clock;
   readonly #log: Log;
@@ -74,6 +74,7 @@ export class SharedListenerState {
   #scheduleCheck(): void {
     if (this.#timer !== undefined) return;
     const { idleTimeoutMs, headerTimeoutMs, bodyTimeoutMs } = this.settings;
+    // Check once a second, or four times within the shortest timeout if that is more often.
     this.#timer = this.clock.schedule(Math.min(4000, idleTimeoutMs, headerTimeoutMs, bodyTimeoutMs) / 4, () => {
       this.#timer = undefined;
       if (this.#connections.size > 0) this.#scheduleCheck();

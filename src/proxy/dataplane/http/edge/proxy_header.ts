@@ -5,7 +5,10 @@ import { formatIp, parseIp } from "../../../../lib/ip.ts";
 export type ProxyHeader =
   | "incomplete"
   | "invalid"
-  /** `address` is undefined if the proxy opened the connection itself, as for a health check. */
+  /**
+   * A complete header. `address` is the client's address. It is undefined if the proxy opened the connection itself,
+   * for example for a health check.
+   */
   | { readonly length: number; readonly address: string | undefined };
 
 const textSignature = Buffer.from("PROXY ");

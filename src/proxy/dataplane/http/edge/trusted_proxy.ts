@@ -4,6 +4,7 @@ import { formatIp } from "../../../../lib/ip.ts";
 import type { PublicListener } from "../interfaces.ts";
 import { type Headers, hostOf } from "../messages/fields.ts";
 
+/** A client's address, and the port and scheme that the client connected to. */
 export interface Origin {
   readonly address: string;
   readonly publicListener: PublicListener;

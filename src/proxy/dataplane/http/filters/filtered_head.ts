@@ -2,12 +2,13 @@ import type { UpstreamRequestHead } from "../interfaces.ts";
 import { areValidFields, hostOf, isValidTarget, withoutFraming } from "../messages/fields.ts";
 
 /**
- * Validates a request head that filters have changed. Filters insert values from annotations and from the client, so
- * the result may be invalid, in which case this returns undefined. A filter may set Host, but any framing headers that
- * it sets are dropped.
+ * Validates a request head (request line and headers) after filters have changed it. Returns undefined if the head is
+ * invalid, which can happen because filters insert values from annotations and from the client. If a filter sets Host,
+ * that value becomes the authority. Framing headers such as Content-Length are dropped.
  */
 export function checkedHead(head: UpstreamRequestHead): UpstreamRequestHead | undefined {
   const headers = withoutFraming(head.headers);
+  // `withoutFraming` also removes Host. If it returned the same array, there is no Host header to search for.
   const hostIndex =
     headers === head.headers ? -1 : head.headers.findLastIndex((text, at) => at % 2 === 0 && text === "host");
   const authority = hostIndex < 0 ? head.authority : (head.headers[hostIndex + 1] ?? "");

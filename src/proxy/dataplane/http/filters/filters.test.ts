@@ -15,6 +15,7 @@ interface RequestOptions {
   readonly isSecure?: boolean;
 }
 
+/** Applies the filters to a request. The returned plan holds the rewritten request, or the proxy's own response. */
 function planFor(filters: readonly HttpFilter[], options: RequestOptions = {}): Plan {
   const { path = matchAllPaths, target = "/", method = "GET", headers = [], port = 80, isSecure = false } = options;
   const request: ClientRequest = {
@@ -31,7 +32,7 @@ function planFor(filters: readonly HttpFilter[], options: RequestOptions = {}): 
   const match = table.find(request);
   if (typeof match === "string") throw new Error(match);
   const client = { publicListener: { port, portText: String(port), isSecure }, address: () => "192.0.2.7" };
-  // Safe cast: `Plan` uses no other member of the client.
+  // Safe cast: `RequestPlan` uses no other member of the client.
   const plan = new Plan(client as Client, request, match, () => 0.5);
   plan.applyFilters(filters);
   return plan;
@@ -167,6 +168,7 @@ describe("CORS", () => {
 test("filters are applied in order until one responds", () => {
   const plan = planFor([
     { type: "rewrite", host: "in.example" },
+    // An "answer" filter sends a fixed response.
     { type: "answer", status: 200, body: "challenge" },
     { type: "redirect", scheme: "https", status: 308 },
   ]);

@@ -11,6 +11,7 @@ const maxBufferedBytes = 256 << 10;
 /** A mirrored request, whose response is discarded. It never delays the original request. */
 export class Mirror implements UpstreamEvents, EndpointOutcome, Expiring {
   deadlineMs: number;
+  /** This request's index in the `Deadlines` array, or -1 if no timeout is running. */
   slot = -1;
   readonly #deadlines: Deadlines;
   readonly #head: UpstreamRequestHead;
@@ -28,6 +29,7 @@ export class Mirror implements UpstreamEvents, EndpointOutcome, Expiring {
     this.#deadlines = deadlines;
     deadlines.watch(this);
     this.#head = head;
+    // The client address is empty, because mirrored requests need no session affinity.
     const endpoint: Endpoint | undefined = balancer.pick("");
     const idleConnection = endpoint?.takePooledConnection(true);
     if (idleConnection !== undefined) this.connected(idleConnection);
@@ -67,6 +69,7 @@ export class Mirror implements UpstreamEvents, EndpointOutcome, Expiring {
     this.stop();
   }
 
+  /** Sends as much of the buffered body as the backend accepts. */
   upstreamWritable(): void {
     const upstreamRequest = this.#upstreamRequest;
     if (upstreamRequest === undefined) return;
@@ -83,8 +86,8 @@ export class Mirror implements UpstreamEvents, EndpointOutcome, Expiring {
   }
 
   /**
-   * Marks the mirrored request as finished and drops its buffered data. Called if the connection is refused, and also
-   * whenever the request ends for another reason.
+   * Marks the mirrored request as finished and drops its buffered data. The endpoint calls this if it cannot connect.
+   * This class also calls it to clean up whenever the request ends.
    */
   refused(): void {
     this.#deadlines.unwatch(this);
@@ -99,6 +102,7 @@ export class Mirror implements UpstreamEvents, EndpointOutcome, Expiring {
 
   responseEnded(): void {
     this.#upstreamRequest = undefined;
+    // The request succeeded, but it needs the same cleanup as a failed connection.
     this.refused();
   }
 

@@ -2,7 +2,7 @@ import type { HttpPathChange } from "../../../../ingress/http_state.ts";
 import { asBytes, encodePath, encodeUnprintable, normalisePath, pathOf, queryOf } from "../routing/request_path.ts";
 import type { Match } from "../routing/route_table.ts";
 
-/** Applies a Gateway API path modifier to a request target. The client's query and escapes are preserved. */
+/** Applies a Gateway API path modifier to a request target. The client's query and percent-encoding are preserved. */
 export function rewriteTarget(change: HttpPathChange, target: string, match: Match<unknown>): string {
   const value = encodeUnprintable(asBytes(change.value)).replace(/#|%(?![0-9a-f]{2})/gi, encodePath);
   const changed = rewritePath(change.type, pathOf(value), pathOf(target), match);
@@ -24,8 +24,10 @@ function withCaptures(value: string, { captures }: Match<unknown>): string {
 }
 
 /**
- * Returns the part of the path after the route's prefix. Keeps the client's percent-encoding if the raw path splits
- * cleanly at the prefix and the remainder has no dot segments. Otherwise, re-encodes the normalized path.
+ * Returns the part of the path after the route's prefix, normally with the client's own percent-encoding. In two cases,
+ * the part is taken from the normalized path and re-encoded instead:
+ * - The raw path's first segments are not the prefix, as in "/v1%2Fa" with the prefix "/v1".
+ * - The rest of the raw path has a "." or ".." segment.
  */
 function pathAfterPrefix(rawPath: string, { route, path }: Match<unknown>): string {
   const prefix =

@@ -13,7 +13,10 @@ import { redirectResponse } from "./redirect.ts";
 
 const isAccessFilter = (filter: HttpFilter): filter is HttpAccessFilter => accessFilterTypes.includes(filter.type);
 
-/** The result of applying a route's filters to one request. */
+/**
+ * Applies a route's filters to one request, and collects their effects: rewrites, header changes, mirrors or a local
+ * response.
+ */
 export class Plan {
   target: string;
   authority: string;
@@ -37,8 +40,9 @@ export class Plan {
   }
 
   /**
-   * Applies the filters in order, starting at `from`, until one produces a response. Stops at an access filter and
-   * returns it, so that the caller can run it and continue.
+   * Applies the filters in order, starting at index `from`, until a filter produces a response. Access filters (such as
+   * authentication) may be asynchronous, so this method stops at such a filter and returns it. The caller runs that
+   * filter and then resumes at `nextIndex`.
    */
   applyFilters(
     filters: readonly HttpFilter[],
@@ -92,6 +96,7 @@ export class Plan {
         if (change !== undefined) this.responseChanges.push(change);
         break;
       }
+      // An "answer" filter sends a fixed response.
       case "answer":
         this.response = {
           status: filter.status,

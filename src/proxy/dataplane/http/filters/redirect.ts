@@ -16,7 +16,7 @@ export function redirectResponse(
   match: Match<unknown>,
 ): LocalResponse {
   const scheme = redirect.scheme ?? (publicListener.isSecure ? "https" : "http");
-  // If the scheme changes, the port defaults to that scheme's default port.
+  // If the redirect specifies a scheme but no port, use that scheme's default port.
   const port = redirect.port ?? (redirect.scheme === undefined ? publicListener.port : defaultPorts[scheme]);
   const portSuffix = port === defaultPorts[scheme] ? "" : `:${port}`;
   const target = redirect.path === undefined ? request.target : rewriteTarget(redirect.path, request.target, match);

@@ -8,11 +8,15 @@ export interface BodySink {
   bodyEnded(trailers: Headers | undefined): void;
 }
 
-/** The size limits of a chunk's size line, including extensions, and of all trailers. */
+/** The maximum length of the extensions on a chunk's size line. */
 const maxLineBytes = 4096;
 const maxTrailerBytes = 16_384;
 const [cr, lf] = [13, 10];
 
+/**
+ * What the reader expects next. "length" is a body with a Content-Length, and "untilClose" is a body that ends when the
+ * connection closes. The later states are the parts of a chunked body. "sizeEnd" is the LF that ends a size line.
+ */
 type State =
   | "none"
   | "length"
@@ -47,7 +51,10 @@ export class BodyReader {
     else this.#state = "none";
   }
 
-  /** Call when the connection closes. Returns true if that is the valid end of the body. */
+  /**
+   * Call this when the connection closes. Returns true if the body is delimited by the close, and is therefore
+   * complete.
+   */
   endsByClose(): boolean {
     const isComplete = this.#state === "untilClose";
     this.#state = "none";

@@ -21,8 +21,8 @@ for (const char of "!#$%&'*+-.^_`|~0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghi
   tokenChars[char.charCodeAt(0)] = 1;
 
 /**
- * A lookup table by character code. An entry is 1 if the character is valid in a field value. Only control characters
- * are invalid, except for tab.
+ * A lookup table by character code. An entry is 1 if the character is valid in a field value. Tab and all non-control
+ * characters are valid.
  */
 export const valueChars = new Uint8Array(256).map((_, code) => ((code >= 32 && code !== 127) || code === 9 ? 1 : 0));
 
@@ -58,7 +58,8 @@ export function isValidTarget(method: string, target: string): boolean {
 const authorityPattern = /^(\[[0-9a-f:.]+\]|[\w\-.~!$&'()*+,;=%]*)(?::\d*)?$/i;
 
 /**
- * The host that routes are matched against: in lower case, without port or trailing dot. Undefined if it is invalid.
+ * Returns the host name for route matching: in lower case, without a port or trailing dot. Returns undefined if the
+ * authority is invalid.
  */
 export function hostOf(authority: string): string | undefined {
   const name = authorityPattern.exec(authority)?.[1]?.toLowerCase();
@@ -73,7 +74,10 @@ export function lengthOf(value: string): number | undefined {
   return digits.test(value) ? Number(value) : undefined;
 }
 
-/** Fields that frame a message or describe one connection. The proxy writes its own, and never forwards them. */
+/**
+ * Headers that delimit a message or apply to only one connection. The proxy generates these headers itself instead of
+ * forwarding them.
+ */
 const framingFields: ReadonlySet<string> = new Set([
   "connection",
   "content-length",

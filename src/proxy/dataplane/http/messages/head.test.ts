@@ -107,7 +107,8 @@ describe("a response head", () => {
       length: 0,
       headers: ["content-length", "5"],
     });
-    // Both headers together are invalid, but other proxies tolerate them. The connection is not reused afterwards.
+    // Sending both Content-Length and Transfer-Encoding is invalid. The parser accepts it, as other proxies do, but the
+    // connection is not reused.
     expect(response("GET", "HTTP/1.1 200 OK", "Content-Length: 5", "Transfer-Encoding: chunked")).toMatchObject({
       length: chunkedBody,
       isKeepAlive: false,

@@ -28,6 +28,7 @@ export const noBody = -3;
 export interface MessageHead {
   /** The end-to-end headers, without hop-by-hop and framing headers. */
   readonly headers: Headers;
+  /** The original capitalization of the header names. */
   readonly spellings: Spellings;
   /** The body length in bytes, `chunkedBody`, or `untilClose` (responses only). */
   readonly length: number;
@@ -81,7 +82,10 @@ function lowerName(name: string): string {
   return lower;
 }
 
-/** The values of the headers that are not forwarded. */
+/**
+ * Data collected while parsing headers: the values of the framing and hop-by-hop headers, which are not forwarded, and
+ * the original capitalization of all names.
+ */
 interface Framing {
   length: string | undefined;
   isChunked: boolean;
@@ -234,7 +238,7 @@ export function parseRequestHead(text: string): RequestHead {
 
 const statusLine = /^HTTP\/1\.([01]) ([1-9]\d\d)(?: [^\r\n\0]*)?\r\n/;
 
-/** Parses the response to a request with `method`. Throws BadMessage. */
+/** Parses a response head. `method` is the method of the request. Throws BadMessage if the head is invalid. */
 export function parseResponseHead(text: string, method: string): ResponseHead {
   const [line, minor, code] = statusLine.exec(text) ?? [];
   if (line === undefined) throw badMessage("invalid status line");

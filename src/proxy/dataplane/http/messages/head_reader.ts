@@ -64,8 +64,8 @@ export class HeadReader {
   }
 
   /**
-   * Appends bytes to the partial head and returns it. The buffer doubles in size when it is full, so that a head that
-   * arrives byte by byte is not copied for each byte.
+   * Appends bytes to the partial head, and returns the head so far. The buffer doubles when it is full, which avoids
+   * repeated copying if the head arrives byte by byte.
    */
   #append(bytes: Uint8Array): Buffer {
     const requiredBytes = this.#partialHeadBytes + bytes.length;

@@ -13,8 +13,10 @@ import {
 import { chunkedBody } from "./head.ts";
 
 /**
- * A valid request, "malformed" if the stream must be reset (RFC 9113, 8.1.1), or the HTTP status to reject a
- * well-formed request with.
+ * One of:
+ * - a valid request
+ * - "malformed", if the stream must be reset (RFC 9113, 8.1.1)
+ * - an HTTP error status, if the request is well-formed but must be rejected
  */
 export type Http2RequestResult = ClientRequest | "malformed" | 400 | 431;
 

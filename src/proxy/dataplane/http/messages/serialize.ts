@@ -2,13 +2,13 @@ import type { Wire } from "../transport/wire.ts";
 import type { Headers, Spellings } from "./fields.ts";
 import { chunkedBody } from "./head.ts";
 
-/** Writes the parts of HTTP/1.1 messages. */
+/** Writes the parts of HTTP/1.1 messages to a socket (`Wire`). */
 
 export const noSpellings: Spellings = new Map();
 
 /**
- * Serializes headers. Each name's capitalization comes from `spellings` (the sender's original) or, failing that, from
- * `defaults`. Other names are written in lower case.
+ * Serializes headers. `spellings` holds the sender's original capitalization of each name, and `defaults` is the
+ * fallback. A name that is in neither map is written in lower case.
  */
 export function headerLines(headers: Headers, spellings = noSpellings, defaults = noSpellings): string {
   let text = "";

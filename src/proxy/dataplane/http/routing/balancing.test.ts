@@ -6,6 +6,7 @@ type Strings = Readonly<Record<string, string>>;
 
 let bench: IngressBench;
 beforeAll(async () => {
+  // "main" is the main Service, with three pods. "next" is the canary's Service, with one pod.
   bench = await IngressBench.start({ main: 3, next: 1 });
 });
 afterAll(() => bench.close());
@@ -47,7 +48,7 @@ describe("a canary", () => {
     await bench.apply(mainIngress(), canaryIngress({ "canary-weight": "250", "canary-weight-total": "1000" }));
     let count = 0;
     for (let n = 0; n < 200; n++) if ((await respondingService()) === "next") count++;
-    // 50 are expected, with a standard deviation of 6.
+    // The canary should get about 50 of the 200 requests, with a standard deviation of 6.
     expect(count).toBeWithin(15, 90);
   });
 

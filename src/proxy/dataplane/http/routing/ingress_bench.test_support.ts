@@ -40,7 +40,7 @@ export const credentials = { authorization: `Basic ${btoa("ann:secret")}` };
 
 /**
  * Builds an Ingress of the class "nginx". Pass annotation names without the ingress-nginx prefix. Each path's host
- * defaults to `host`.
+ * defaults to "shop.test".
  */
 export function nginxIngress(name: string, annotations: Readonly<Record<string, string>>, specs: IngressSpecs) {
   const paths = (specs.paths ?? []).map((path) => ({ host, ...path }));
@@ -51,7 +51,7 @@ export class IngressBench {
   readonly #bench = new HttpBench();
   readonly #ports = new Map<string, number[]>();
 
-  /** `pods` gives the number of pods of each Service. Pods are named "service/0", "service/1" and so on. */
+  /** `podCounts` gives the number of pods of each Service. Pods are named "service/0", "service/1" and so on. */
   static async start(pods: Readonly<Record<string, number>>): Promise<IngressBench> {
     const bench = new IngressBench();
     for (const [service, count] of Object.entries(pods))
@@ -79,7 +79,7 @@ export class IngressBench {
         }),
       );
     const { httpHosts, findings } = ingressRoutes({ ...clusterOf(ingresses, { secrets: [users] }), slices }, 0);
-    // Pass the state through JSON and the protocol's validation, as for a real proxy.
+    // Serialize the state to JSON and validate it, as happens when a real proxy receives its state.
     const stateJson = JSON.stringify({
       listeners: [{ port: 80, address, tls: false, hosts: httpHosts }],
       certificates: [],

@@ -2,7 +2,7 @@ import type { HttpFilter } from "../../../../ingress/http_state.ts";
 import { isGuard } from "../../../../ingress/route_guards.ts";
 import type { Match } from "./route_table.ts";
 
-/** A filter, and the match of the route that it belongs to. */
+/** An access-control filter (guard) from another route. `match` identifies that route. */
 export interface FilterStep<T> {
   readonly filter: HttpFilter;
   readonly match: Match<T>;
@@ -11,8 +11,9 @@ export interface FilterStep<T> {
 const signatures = new WeakMap<HttpFilter, string>();
 
 /**
- * Returns the access-control filters (guards) that a request inherits from the routes in `alsoGuardedBy`. Omits
- * duplicates, and filters that the matched route already has.
+ * Returns the guards that a request inherits from other routes. A backend may interpret an ambiguous path as belonging
+ * to one of the routes in `alsoGuardedBy`, so their guards apply too. Omits duplicates, and filters that the matched
+ * route already has.
  */
 export function inheritedGuards<T>({ route, alsoGuardedBy = [] }: Match<T>): FilterStep<T>[] {
   if (alsoGuardedBy.length === 0) return [];

@@ -16,7 +16,7 @@ export interface LiveRoute {
   readonly totalWeight: number;
   readonly canary: Canary | undefined;
   readonly metrics: RouteMetrics;
-  /** The backends that the route's filters call: mirrors and authentication services. */
+  /** The backends used by the route's filters: mirrors and authentication services. */
   readonly filterBackends: ReadonlyMap<HttpBackend, LiveBackend>;
 }
 
@@ -86,7 +86,7 @@ export class Backends {
  */
 const balancerKey = ({ protocol, key, tls }: HttpBackend) => `${protocol} ${key} ${JSON.stringify(tls)}`;
 
-/** The backends that filters call: mirrors and authentication services. */
+/** Returns the route's mirrors and authentication services. */
 export function filterBackends({ filters = [], backends }: HttpRoute): HttpBackend[] {
   const allFilters = [...filters, ...backends.flatMap((backend) => backend.filters ?? [])];
   return allFilters.flatMap((filter) => ("backend" in filter ? [filter.backend] : []));

@@ -6,8 +6,9 @@ import { headerValue } from "./route_table.ts";
 const vary = [{ name: "vary", value: "Origin" }];
 
 /**
- * Applies CORS as ingress-nginx does. "*" is sent literally, so browsers do not expose responses to requests with
- * credentials. A request from an origin that is not allowed goes to the backend, even a preflight.
+ * Applies CORS as ingress-nginx does. If all origins are allowed, the header is a literal "*" rather than the request's
+ * origin. Browsers then block the response if the request had credentials. All requests from a disallowed origin,
+ * including preflights, are forwarded to the backend.
  */
 export function nginxCorsOutcome({ origins, headers }: NginxCors, request: ClientRequest): CorsOutcome {
   const allowsAll = origins.includes("*");

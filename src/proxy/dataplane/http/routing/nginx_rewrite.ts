@@ -10,8 +10,9 @@ const parentSegment = /[/\\]\.\.(?:[/\\;]|$)/;
 const isDecoded = ({ variable }: HttpVariable) => variable === "capture" || variable === "uri";
 
 /**
- * Returns the request target after nginx's `rewrite ... break`. Returns undefined if the request would introduce a ".."
- * segment. For example, "/app../x" would do so when "/app(.*)" is rewritten to "/public/$1".
+ * Returns the request target after nginx's `rewrite ... break`. To prevent path traversal, returns undefined if the
+ * rewrite uses a variable and the new path has a ".." segment. For example, a rewrite from "/app(.*)" to "/public/$1"
+ * would turn "/app../x" into "/public/../x".
  */
 export function rewrittenTarget(rewrite: NginxRewrite, context: RequestContext): string | undefined {
   const expanded = expand(rewrite.path, context);

@@ -4,14 +4,17 @@ import { cookieValue } from "./cookies.ts";
 import { asBytes, queryOf } from "./request_path.ts";
 import { headerValue, type Match } from "./route_table.ts";
 
-/** The sources of the variables' values. */
+/** The request data from which nginx variables, such as $host and $1, get their values. */
 export interface RequestContext {
   readonly client: Client;
   readonly request: ClientRequest;
   readonly match: Match<unknown>;
 }
 
-/** Fills in a template. `encode` is applied to the value of each variable. The result has one character per byte. */
+/**
+ * Replaces the nginx variables in a template with their values, after passing each value through `encode`. Returns a
+ * byte string, in which each character stands for one byte.
+ */
 export function expand(
   template: HttpTemplate,
   context: RequestContext,

@@ -2,25 +2,28 @@ import { percentDecoded } from "./request_path.ts";
 
 const ambiguousSyntax = /[%\\;]|\/\/|\/\./;
 /**
- * Limits on the number and total length of a path's interpretations ("readings"), to bound the work per request.
- * Ordinary URLs have only a few.
+ * Limits on the number and total length of a path's interpretations, to bound the work per request. Ordinary URLs have
+ * only a few interpretations.
  */
 const maxReadings = 64;
 const maxTotalLength = 32_768;
 
 const withoutParameters = (path: string) => path.replace(/;[^/]*/g, "");
 const withSingleSlashes = (path: string) => path.replace(/\/{2,}/g, "/");
-/** Decodes the escapes that do not change the structure of a path: all except those of . / \ ; ? # and %. */
+/**
+ * Decodes the percent escapes that cannot change the structure of a path. The characters `. / \ ; ? # %` stay escaped.
+ */
 const withTextDecoded = (path: string) => path.replace(/%(?!2[35ef]|3[bf]|5c)[0-9a-f]{2}/gi, percentDecoded);
 
 /**
- * The stages of path processing, in order. Each stage lists alternative transformations, and a given server applies at
- * most one of them.
+ * The stages in which a backend server may process a path, in order. Each stage lists alternative transformations. A
+ * server applies at most one transformation per stage.
  */
 const stages: readonly (readonly ((path: string) => string)[])[] = [
   // Servlet containers remove ";name=value" before they decode.
   [withoutParameters],
-  // A WHATWG URL parser decodes only dots. Other servers decode everything, or even twice if the pod has its own proxy.
+  // A WHATWG URL parser decodes only dots. Other servers decode every escape. If the backend runs its own reverse
+  // proxy, the path may be decoded twice.
   [(path) => path.replace(/%2e/gi, "."), percentDecoded, (path) => percentDecoded(percentDecoded(path))],
   [(path) => path.replace(/[?#].*/s, "")],
   [(path) => path.replaceAll("\\", "/")],

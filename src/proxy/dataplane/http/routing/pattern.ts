@@ -6,7 +6,7 @@ import { type Anchoring, planRegex, type RegexPlan } from "../../../../ingress/r
  */
 export type PatternResult = readonly (string | undefined)[] | undefined | "tooLong";
 
-/** Tests a string that has one character per byte. */
+/** A compiled regular expression. `input` is a byte string, in which each character stands for one byte. */
 export type Pattern = (input: string) => PatternResult;
 
 /** Compiled patterns, cached because every configuration update repeats most of the previous patterns. */
@@ -17,8 +17,8 @@ let re2: typeof import("re2js") | undefined;
 let loading: Promise<void> | undefined;
 
 /**
- * Returns a promise while RE2 is loading, and undefined otherwise. RE2 is loaded when the first pattern needs it. Await
- * the promise before running any pattern.
+ * Returns a promise while the RE2 library is loading, and undefined otherwise. Await the result before running any
+ * pattern. Loading starts the first time that `compilePattern` gets a pattern that needs RE2.
  */
 export function patternsLoading(): Promise<void> | undefined {
   return loading;

@@ -1,6 +1,9 @@
 import { Buffer } from "node:buffer";
 
-/** Request paths and queries. Strings have one character per byte. */
+/**
+ * Parses, encodes and decodes request paths and queries. They are byte strings, in which each character stands for one
+ * byte.
+ */
 
 const needsNormalising = /%|\/\/|\/\.|^[^/]/;
 
@@ -64,6 +67,7 @@ export function queryOf(target: string): string {
 
 /** The first value of a parameter; undefined if it is absent. */
 export function queryValue(query: string, name: string): string | undefined {
-  // The constructor strips one leading "?". Add one, so that a "?" at the start of the query is preserved.
+  // URLSearchParams strips a leading "?". Prepend an extra "?", so that a query that itself starts with "?" stays
+  // intact.
   return new URLSearchParams(`?${query}`).get(name) ?? undefined;
 }

@@ -13,13 +13,15 @@ export interface RoutedRequest {
 
 export type Condition = (request: RoutedRequest) => boolean;
 
+/** The result of a successful match that has no capture groups. */
 const noCaptures: readonly string[] = [];
 
 /** Returns a function that matches a normalised path, or undefined if the route's regular expression is unusable. */
 export function pathTest(match: HttpPathMatch): Pattern | undefined {
   if (match.type === "regex") return compilePattern(match.value, "start", match.ignoreCase);
   if (match.type === "textPrefix") {
-    // Do not remove dot segments here, because the prefix "/." must match "/.git".
+    // A "textPrefix" is a plain string prefix, which may end in the middle of a segment. Its dot segments are not
+    // removed, because the prefix "/." must match "/.git".
     const text = percentDecoded(asBytes(match.value)).replace(/\/{2,}/g, "/");
     return (path) => (path.startsWith(text) ? noCaptures : undefined);
   }
@@ -31,7 +33,7 @@ export function pathTest(match: HttpPathMatch): Pattern | undefined {
     path.startsWith(prefix) && (path.length === prefix.length || path[prefix.length] === "/") ? noCaptures : undefined;
 }
 
-/** The tests for a route's method, headers and query parameters. */
+/** Returns the conditions that a request's method, headers and query parameters must meet to match the route. */
 export function conditionsOf({ method, headers = [], query = [] }: HttpRoute): Condition[] {
   const conditions: Condition[] = [];
   if (method !== undefined) conditions.push((request) => request.method === method);

@@ -12,6 +12,7 @@ const route = (key: string, path: HttpPathMatch, overrides: Partial<HttpRoute> =
 const host = (name: string, ...routes: HttpRoute[]): HttpHost => ({ name, routes });
 const matchAllPaths: HttpPathMatch = { type: "prefix", value: "/" };
 
+/** Returns the key of the route that matches the request, or "none" if no route matches. */
 function find(
   hosts: readonly HttpHost[],
   hostname: string,

@@ -10,21 +10,22 @@ export { headerValue } from "./route_conditions.ts";
 
 export interface Match<T> {
   readonly route: HttpRoute;
-  /** The data that the table's owner stores with the route. */
+  /** The value that the `dataFor` callback of `RouteTable` returned for the route. */
   readonly data: T;
   /** The normalised request path, without the query. */
   readonly path: string;
   /** The match of a regular expression, followed by its groups. */
   readonly captures: readonly (string | undefined)[];
   /**
-   * Other routes whose access control also applies, because the backend may interpret the path as belonging to them.
+   * Other routes whose access control the request must also pass. Such a route either is shadowed by `route`, or
+   * matches the path as a backend might interpret it.
    */
   readonly alsoGuardedBy?: readonly Match<T>[];
 }
 
 /**
  * Why no route was selected. "badPath" means that the path climbs above the root, has an invalid escape or has too many
- * interpretations. "tooLong" means that it is too long to match against a regular expression.
+ * interpretations. "tooLong" means that the path is too long to match against a regular expression.
  */
 export type NoMatch = "none" | "badPath" | "tooLong";
 
@@ -33,7 +34,9 @@ interface Entry<T> {
   readonly data: T;
   readonly matchPath: Pattern;
   readonly conditions: readonly Condition[];
-  /** Later routes with a longer literal path, which this route's regular expression can shadow. */
+  /**
+   * The more specific routes that come later in the list. This route's regular expression may capture their requests.
+   */
   readonly shadowedEntries: Entry<T>[];
 }
 
@@ -46,10 +49,14 @@ interface HostRoutes<T> {
 interface Wildcard<T> extends HostRoutes<T> {
   /** The host name without the "*", such as ".example.com". */
   readonly suffix: string;
+  /** Whether the "*" matches only a single DNS label. */
   readonly isOneLabel: boolean;
 }
 
-/** The hosts and routes of one listener. Await `patternsLoading` before calling `find`. */
+/**
+ * The hosts and routes of one listener. Await `patternsLoading()` before calling `find`, because the regular expression
+ * library may still be loading.
+ */
 export class RouteTable<T> {
   readonly #exact = new Map<string, HostRoutes<T>>();
   /** The wildcard hosts, longest suffix first. */
@@ -77,8 +84,8 @@ export class RouteTable<T> {
     const match = firstMatch(entries, path, request);
     if (typeof match === "string" || !hasGuards) return match;
 
-    // A backend may interpret the path differently, so also apply the access control of every route that matches one of
-    // those interpretations.
+    // A backend may interpret the path differently from the proxy, for example "/admin;x" as "/admin". So look up the
+    // route for each possible interpretation, and apply that route's access control too.
     const interpretations = pathReadings(rawPath);
     if (interpretations === undefined) return "badPath";
     const candidates = [...(match.alsoGuardedBy ?? [])];
@@ -137,12 +144,12 @@ function entryOf<T>(route: HttpRoute, data: T): Entry<T> {
 }
 
 /**
- * Fills in each entry's `shadowedEntries` list. Routes are ordered by pattern length, so an unprotected "/(.*)" comes
- * before a protected "/api" and would otherwise bypass its access control.
+ * Fills in each entry's `shadowedEntries`. Longer patterns are matched first, so an unprotected "/(.*)" captures the
+ * requests for a protected "/api". Recording "/api" as shadowed lets its access control apply to those requests.
  */
 function recordShadowedRoutes<T>(entries: readonly Entry<T>[]): void {
   const literals = entries.map(({ route: { path } }) =>
-    // A single dot, as in "/.env", is almost always meant literally.
+    // Treat a dot without a quantifier, as in "/.env", as a literal dot, because that is almost always the intent.
     path.type === "regex" ? literalPrefix(path.value.replace(/(?<!\\)\.(?![*+?{])/g, "\\.")) : path.value,
   );
   for (const [at, { route, shadowedEntries }] of entries.entries()) {

@@ -4,8 +4,8 @@ import type { HttpCertificate } from "../../../../ingress/http_state.ts";
 import type { KeyPair } from "../transport/wire.ts";
 
 /**
- * Validates key pairs and caches the results. An unchanged pair keeps its object identity across configuration updates,
- * so that its cached TLS context can be reused.
+ * Validates key pairs and caches the results. For each configuration update, call `acquire` for every certificate, then
+ * call `commit`. An unchanged pair is returned as the same object, so that its cached TLS context can be reused.
  */
 export class KeyPairs {
   readonly #onInvalid: (hosts: readonly string[], reason: string) => void;
@@ -34,7 +34,8 @@ export class KeyPairs {
   }
 
   #check(pair: KeyPair, hosts: readonly string[]): KeyPair | undefined {
-    // The key is empty if the saved state was restored without its private keys.
+    // After a restart, the proxy may restore its configuration from disk without the private keys. An empty key is
+    // therefore not reported as invalid.
     if (pair.key === "") return undefined;
     try {
       if (new X509Certificate(pair.certificate).checkPrivateKey(createPrivateKey(pair.key))) return pair;

@@ -34,7 +34,7 @@ export function parseClientHello(bytes: Buffer): { readonly serverName: string }
   return "incomplete";
 }
 
-/** Reads a TLS vector with a length prefix of `size` bytes. Returns its content and the bytes that follow it. */
+/** Reads a TLS vector with a length prefix of `prefixBytes` bytes. Returns its content and the bytes that follow it. */
 function readVector(
   bytes: Buffer | undefined,
   size: 1 | 2,
@@ -45,7 +45,8 @@ function readVector(
 }
 
 function serverNameIn(hello: Buffer): { readonly serverName: string } | "invalid" {
-  // The version and the random bytes are followed by the session ID, the cipher suites and the compression methods.
+  // Skip to the extensions. They follow the version and random value (34 bytes) and three vectors: the session ID, the
+  // cipher suites and the compression methods.
   const afterMethods = readVector(readVector(readVector(hello.subarray(34), 1)?.rest, 2)?.rest, 1)?.rest;
   let extensions = afterMethods?.length === 0 ? afterMethods : readVector(afterMethods, 2)?.content;
   while (extensions !== undefined && extensions.length > 0) {

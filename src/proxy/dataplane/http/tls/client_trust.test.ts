@@ -12,6 +12,7 @@ const route = (ca: string, extra: { readonly inHandshake?: true } = {}): HttpRou
 });
 const trustsOf = (routes: readonly HttpRoute[], previous?: ClientTrusts) =>
   new ClientTrusts([{ port: 443, tls: true, hosts: [{ name: "", routes }] }], previous);
+/** Returns the client certificate settings of a host that has these routes. */
 const trustOf = (...routes: HttpRoute[]) => trustsOf(routes).forServerName("app.test");
 
 test("the handshake advertises each CA once, and advertises no CAs if they are too large in total", () => {

@@ -8,7 +8,7 @@ import { ClientVerifier } from "./client_verifier.ts";
  */
 const maxAdvertisedBytes = 32 << 10;
 
-/** A verifier, with the `ca` and `crl` of the filters that use it. */
+/** A verifier, with the `ca` and `crl` values of the "clientCertificate" route filter that it was created for. */
 interface FilterVerifier {
   readonly ca: string;
   readonly crl: string | undefined;
@@ -20,14 +20,18 @@ interface FilterVerifier {
  * therefore a TLS handshake (see src/ingress/DESIGN.md).
  */
 export class ClientTrusts {
-  /** The trusted CAs, by host name. Hosts without a CA are included, because only the most specific name applies. */
+  /**
+   * The trusted CAs, by host name. A host without a CA maps to undefined, so that it does not inherit the CAs of a
+   * wildcard or of the default host ("").
+   */
   readonly #hosts = new Map<string, ClientTrust | undefined>();
-  /** The wildcards that match more than one label, as ".example.com". */
+  /** The suffixes, such as ".example.com", of the wildcard hosts whose "*" can match several DNS labels. */
   readonly #multiLabelSuffixes: string[] = [];
   /** The verifiers, keyed by CA and then by revocation list. */
   readonly #verifiers = new Map<string, Map<string | undefined, FilterVerifier>>();
-  /** The trust objects, keyed by their verifiers, so that hosts with the same CAs share one object. */
+  /** A cache that lets hosts with the same CAs share one `ClientTrust`. The key contains the IDs of the verifiers. */
   readonly #trustsByKey = new Map<string, ClientTrust>();
+  /** Large PEM texts, by digest. A filter's `ca` or `crl` may hold such a digest instead of the text. */
   readonly #sharedPems: HttpState["sharedPems"];
 
   /** Unchanged objects are taken from `previous`, so that parsed CAs and TLS contexts are reused. */
@@ -54,6 +58,7 @@ export class ClientTrusts {
     const filters = filtersByRoute.flat();
     if (filters.length === 0) return undefined;
     const verifiers = [...new Set(filters.map((filter) => this.#verifierOf(filter, previous)))];
+    // The handshake itself may reject a client only if every route asks for that (`inHandshake`) with the same CA.
     const isRequired =
       verifiers.length === 1 &&
       filtersByRoute.every((routeFilters) => routeFilters.some(({ inHandshake }) => inHandshake));

@@ -23,7 +23,10 @@ function verify(chain: readonly string[], trusted = ["root"], crl?: string, dept
   return new ClientVerifier(pemOf(trusted), crl).verify(certificates, depth);
 }
 
-/** Expects the same verdict from the verifier and from `openssl verify`. */
+/**
+ * Expects both `ClientVerifier` and `openssl verify` to accept the chain if `isValid` is true, and to reject it
+ * otherwise.
+ */
 function expectVerdict(isValid: boolean, chain: readonly string[], trusted = ["root"], crl?: string): void {
   pki.write("trusted.pem", pemOf(trusted));
   pki.write("lists.pem", crl ?? "");

@@ -17,15 +17,17 @@ import {
 } from "./x509_fields.ts";
 
 /**
- * The limits on the work of verifying one chain. They are needed because a tenant can control both the CAs and the
- * client's chain, and verification blocks every other request. `signatures` includes the signatures of revocation
- * lists. `pathBytes` is summed over all paths that are tried.
+ * Limits on the work of verifying one chain. Verification blocks all other requests, and a malicious tenant could make
+ * it slow by supplying both the CAs and the client's chain.
+ * - `signatures`: the signature checks, on both certificates and revocation lists.
+ * - `paths`: the candidate paths from the client's certificate to a root.
+ * - `pathBytes`: the total size of the certificates in those paths.
  */
 const limits = { signatures: 32, paths: 8, pathBytes: 128 << 10 } as const;
 
 /**
- * The minimum RSA key size. It matches OpenSSL's security level 2, which is nginx's default and also rejects SHA-1
- * signatures.
+ * The minimum RSA key size at OpenSSL's security level 2, which is nginx's default. SHA-1 signatures are rejected below
+ * to match the same level.
  */
 const minRsaBits = 2048;
 
@@ -173,8 +175,8 @@ export class ClientVerifier {
   }
 
   /**
-   * Returns an error message if `subject` is revoked or no revocation list covers it. As in nginx, if any list is
-   * configured, every CA in the path needs a current list.
+   * Returns an error message if `subject` is revoked. If `mustBeCovered` is true, it is also an error if no unexpired
+   * revocation list covers `subject`, as in nginx. Nothing is checked if the route has no revocation lists.
    */
   #revocationProblem(subject: CertificateFields, issuer: CertificateFields, needsList: boolean, budget: Budget) {
     if (this.crl === undefined) return undefined;
@@ -189,8 +191,8 @@ export class ClientVerifier {
 }
 
 /**
- * Maps each item with `read`, which returns [] to drop the item. Malformed certificates are skipped, because the path
- * may not need them.
+ * Converts each item to a certificate with `read`. An item is dropped if `read` returns [] or throws. A malformed
+ * certificate is not an error here, because a valid path may exist without it.
  */
 function collectCertificates<T>(items: readonly T[], read: (item: T) => CertificateFields | []): CertificateFields[] {
   return items.flatMap((item) => {
@@ -216,7 +218,10 @@ function isSelfSigned(certificate: CertificateFields): boolean {
   return ownKey === undefined || issuerKey === undefined || hexOf(ownKey) === hexOf(issuerKey);
 }
 
-/** Whether a bit string extension is absent, or has one of `bits` in its first byte. */
+/**
+ * Whether the usage extension `oid` has at least one of `bits` set. A certificate without that extension allows every
+ * usage.
+ */
 function allows({ extensions }: CertificateFields, oid: string, bits: number): boolean {
   const extension = extensions.get(oid);
   return extension === undefined || ((extension.value.content[1] ?? 0) & bits) !== 0;
@@ -245,8 +250,8 @@ function usageProblem(certificate: CertificateFields, isLeaf: boolean): string |
 }
 
 /**
- * Returns an error message if a CA may not issue certificates. `below` lists the intermediate CAs between it and the
- * leaf.
+ * Returns an error message if a CA may not issue certificates. `subordinateCas` lists the intermediate CAs between `ca`
+ * and the leaf.
  */
 function issuerProblem(ca: CertificateFields, below: readonly CertificateFields[], isRoot: boolean) {
   const { extensions, isVersion1 } = ca;

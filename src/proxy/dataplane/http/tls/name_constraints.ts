@@ -15,7 +15,7 @@ import {
 const nameTags = { email: 0x81, dns: 0x82, directory: 0xa4, uri: 0x86, ip: 0x87 } as const;
 const subtreeTags = { permitted: 0xa0, excluded: 0xa1 } as const;
 
-/** A GeneralName that is decoded once, because each name is compared with each constraint. */
+/** A decoded X.509 GeneralName. Names are decoded in advance, so that the work is not repeated for every comparison. */
 interface Name {
   readonly tag: number;
   readonly bytes: Uint8Array;
@@ -29,8 +29,8 @@ const maxComparisons = 1 << 16;
 const ipv6Bytes = 16;
 
 /**
- * Checks each certificate in a path against the constraints of the CAs above it. The path starts with the leaf. If a
- * name's type is unsupported, the name violates every constraint of that type.
+ * Checks each certificate in a path against the constraints of the CAs above it. The path starts with the leaf. A name
+ * of an unsupported type cannot be compared, so it is rejected if a CA has any constraint for that type.
  */
 export function satisfiesNameConstraints(path: readonly CertificateFields[]): boolean {
   if (!path.some(({ extensions }) => extensions.has(oids.nameConstraints))) return true;
@@ -84,7 +84,7 @@ function namesOf({ subject, extensions }: CertificateFields, isLeaf: boolean): D
 }
 
 /**
- * Whether a name matches the constraint `base`. Returns undefined if the name is malformed or its type is not
+ * Whether a name matches a constraint. Returns undefined if the name is malformed or its type is not
  * supported.
  */
 function isWithin({ tag, bytes, text, host }: Name, base: Name): boolean | undefined {

@@ -5,6 +5,10 @@ import { join } from "node:path";
 
 export const caExtension = "basicConstraints=critical,CA:TRUE";
 
+/**
+ * The OpenSSL configuration. Tests use the section `shop` in a name constraint, and `scoped` to limit a revocation list
+ * to one distribution point.
+ */
 const config = `[req]
 distinguished_name=dn
 [dn]
@@ -47,7 +51,10 @@ export class TestPki {
     this.openssl("req", "-x509", ...key, ...signer, ...content, "-out", `${name}.crt`);
   };
 
-  /** Like `issue`, with the options of `openssl req` that choose the key and the signature. */
+  /**
+   * Like `issue`, but always creates a CA certificate. `options` are passed to `openssl req` to choose the key type and
+   * the signature algorithm.
+   */
   issueWith(name: string, issuer: string | undefined, ...options: string[]): void {
     const signer = issuer === undefined ? [] : ["-CA", `${issuer}.crt`, "-CAkey", `${issuer}.key`];
     const files = ["-nodes", "-keyout", `${name}.key`, "-out", `${name}.crt`, "-config", "openssl.cnf"];

@@ -13,8 +13,8 @@ import {
 /** The tags of the fields of an issuing distribution point. */
 const scopeTags = { distributionPoint: 0xa0, onlyUserCertificates: 0x81, onlyCas: 0x82 } as const;
 /**
- * The extensions that a list may mark as critical. Delta CRLs have a different critical extension, so they are not
- * supported.
+ * The extensions that a revocation list may mark as critical. The delta CRL indicator is not included, so delta CRLs
+ * are not supported.
  */
 const supportedExtensions: readonly string[] = [oids.issuingDistributionPoint, oids.authorityKeyIdentifier];
 
@@ -46,7 +46,7 @@ export class RevocationLists {
     return this.#currentLists(issuer).some((list) => list.serials.has(serial) && isAuthentic(list));
   }
 
-  /** Whether the certificate is within the scope of a current list from its issuer. */
+  /** Whether the issuer has a currently valid revocation list whose scope includes the certificate. */
   covers({ extensions, x509 }: CertificateFields, issuer: CertificateFields, isAuthentic: IsAuthentic): boolean {
     const points = new Set(
       childrenOf(extensions.get(oids.crlDistributionPoints)?.value).flatMap((point) =>

@@ -43,8 +43,8 @@ function createContext({ certificate, key }: KeyPair, advertisedCas: string | un
 }
 
 /**
- * Whether a CA's name can be sent in the handshake. A client aborts the handshake if it cannot parse one of the CA
- * names, even if its route needs no certificate.
+ * Whether a CA's name is safe to send in the handshake. Clients abort the handshake if they cannot parse a CA name. One
+ * unusual name would therefore break all routes of the host, even those that need no client certificate.
  */
 function canAdvertise(pem: string): boolean {
   try {

@@ -32,7 +32,10 @@ interface Extension {
 }
 
 export interface SignatureInfo {
-  /** The digest of the signature algorithm. It is null for Ed25519, and undefined for an unsupported algorithm. */
+  /**
+   * The name of the signature's hash function, such as "sha256". It is null for Ed25519, which needs no separate hash,
+   * and undefined for an unsupported algorithm.
+   */
   readonly digest: string | null | undefined;
   /** Whether the signature was made with the issuer's key. Never throws. */
   isSignedBy(issuer: X509Certificate): boolean;
@@ -52,6 +55,7 @@ export interface RevocationList extends SignatureInfo {
   readonly issuer: string;
   readonly thisUpdateMs: number;
   readonly nextUpdateMs: number;
+  /** The serial numbers of the revoked certificates. */
   readonly serials: ReadonlySet<string>;
   /** The extensions, keyed by object identifier. */
   readonly extensions: ReadonlyMap<string, Extension>;
@@ -138,7 +142,8 @@ function readExtensions(tagged: DerElement | undefined): Map<string, Extension> 
     const oid = hexOf(required(parts[0]));
     if (extensions.has(oid)) throw new Error("duplicate extension");
     const wrapped = required(parts.at(-1));
-    // The value of a private extension is not always DER.
+    // Standard extensions, whose identifiers start with "551d", must contain DER. Private extensions may contain
+    // anything.
     const value = oid.startsWith("551d") ? required(childrenOf(wrapped)[0]) : readDer(wrapped.content)?.[0];
     extensions.set(oid, { isCritical: parts.length > 2 && parts[1]?.content[0] !== 0, value: value ?? wrapped });
   }
@@ -189,10 +194,13 @@ export function attributesOf(name: DerElement | undefined): { oid: string; text:
 
 /** UTF8String, NumericString, PrintableString, TeletexString, IA5String and BMPString. */
 const nameStringTags: readonly number[] = [0x0c, 0x12, 0x13, 0x14, 0x16, tags.bmpString];
-/** The hexadecimal content of an object identifier that has at most 32 bytes and no arc above 2^28. */
+/** Matches a hex-encoded object identifier of at most 32 bytes in which every number is below 2^28. */
 const plainOid = /^(?=.{2,64}$)((?!80)([89a-f].){0,3}[0-7].)+$/;
 
-/** Whether all common TLS libraries can parse the distinguished name. BoringSSL accepts more than OpenSSL and Java. */
+/**
+ * Whether all common TLS libraries can parse the distinguished name. This runtime's library, BoringSSL, accepts some
+ * names that OpenSSL and Java reject.
+ */
 export function isPortableName(name: DerElement): boolean {
   const attributes = childrenOf(name).flatMap(childrenOf).map(childrenOf);
   return (
@@ -204,8 +212,8 @@ export function isPortableName(name: DerElement): boolean {
 }
 
 /**
- * Serializes a distinguished name for comparison. Equal names give equal strings, and a parent name's string is a
- * prefix of its child's string.
+ * Serializes a distinguished name so that names can be compared as strings. Prefixes are preserved: the result for
+ * "/O=Shop/CN=a" starts with the result for "/O=Shop".
  */
 export const comparableName = (name: DerElement | undefined): string =>
   attributesOf(name)

@@ -4,6 +4,7 @@
  */
 import { type AcceptedWire, noEvents, notRequested, type SocketProvider } from "./wire.ts";
 
+/** The proxy's end of an in-memory connection. `Wire` is the proxy's socket interface. */
 export class MemoryWire implements AcceptedWire {
   events = noEvents;
   whenClosed: (() => void) | undefined;
@@ -25,7 +26,10 @@ export class MemoryWire implements AcceptedWire {
     return this.output.length;
   }
 
-  /** Queues bytes for the proxy, cycling through `sizes` for the sizes of the pieces. */
+  /**
+   * Queues `text` for the proxy to read, split into chunks. For example, `sizes` of [1, 5] gives chunks of 1, 5, 1, 5,
+   * ... bytes.
+   */
   feed(text: string, sizes: readonly number[] = []): void {
     for (let at = 0, piece = 0; at < text.length; piece++) {
       const size = sizes[piece % sizes.length] ?? text.length;
@@ -34,7 +38,7 @@ export class MemoryWire implements AcceptedWire {
     }
   }
 
-  /** Delivers one piece. Returns false if there is none, or if the proxy is not reading. */
+  /** Delivers the next queued chunk to the proxy. Returns false if the queue is empty or the proxy is not reading. */
   deliver(): boolean {
     const chunk = this.#isPaused || this.isClosed ? undefined : this.#input.shift();
     if (chunk !== undefined) this.events.data(chunk);
@@ -127,7 +131,7 @@ export class MemoryWires implements SocketProvider {
       for (const backend of this.backends) serve(backend);
       const delivered = [...this.backends, ...this.#clients].filter((wire) => wire.deliver());
       if (callbacks.length + delivered.length > 0) idleRounds = 0;
-      // Let asynchronous access filters run.
+      // Nothing happened in this round, so yield to the proxy's asynchronous work, such as password checks.
       else await Promise.resolve();
     }
   }

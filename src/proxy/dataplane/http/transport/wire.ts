@@ -12,11 +12,14 @@ export interface Wire {
   events: StreamEvents;
   /** Writes one byte per character (Latin-1). */
   writeText(text: string): void;
-  /** Writes bytes, buffering them if necessary without copying. If it returns false, stop writing until `drained`. */
+  /**
+   * Writes bytes. They may be queued without being copied. If the result is false, stop writing until the `drained`
+   * event.
+   */
   write(bytes: Uint8Array, from: number, to: number): boolean;
   /** The bytes that were accepted but not yet passed to the kernel. */
   readonly unwrittenBytes: number;
-  /** The bytes passed to the kernel so far. It stops growing while the peer does not read. */
+  /** The number of bytes passed to the kernel so far. The count stalls if the peer stops reading. */
   readonly writtenBytes: number;
   pause(): void;
   resume(): void;
@@ -24,6 +27,7 @@ export interface Wire {
   finish(): void;
   /** Closes after pending writes, or once the peer has read nothing for `closeTimeoutMs`. */
   close(): void;
+  /** Enables TCP keepalive probes. */
   keepAlive(): void;
   /** Discards pending writes and sends RST. */
   reset(): void;
@@ -43,14 +47,14 @@ export interface AcceptedWire extends Wire {
   /** Called after `events.closed`, even if `events` has been replaced. */
   whenClosed: (() => void) | undefined;
   /**
-   * Runs the server's TLS handshake and calls `onSecured` when it succeeds. If it fails, the wire closes instead.
-   * `initialData` holds handshake bytes that were already read, which is possible only on a listener with
-   * `hasPreamble`. If `offersHttp` is false, no ALPN protocols are offered and no client certificate is requested.
+   * Runs the server's TLS handshake. Calls `onSecured` on success, and closes the connection on failure. `initialData`
+   * holds any handshake bytes that the caller has already read (see `readsBeforeTls`). If `offersHttp` is false, no
+   * ALPN protocols are offered and no client certificate is requested.
    */
   startTls(initialData: Uint8Array, onSecured: () => void, options?: { readonly offersHttp: boolean }): void;
   /**
-   * Verifies the client's certificate against this CA, if the handshake requested a certificate and the CA is
-   * configured for the connection's host.
+   * Verifies the client's certificate against `ca`. The status is "notRequested" if the handshake requested no
+   * certificate, or if `ca` is not configured for the connection's host.
    */
   peerCertificate(ca: ClientCa): PeerCertificate;
   /**
@@ -59,7 +63,7 @@ export interface AcceptedWire extends Wire {
   readonly isHandshakeOutdated?: boolean;
 }
 
-/** Both fields are in PEM format. */
+/** A certificate and its private key, both in PEM format. */
 export interface KeyPair {
   readonly certificate: string;
   readonly key: string;
@@ -75,7 +79,10 @@ export interface ClientCa {
 
 /** The client CAs of all routes of one host. */
 export interface ClientTrust {
-  /** The CAs whose names the handshake sends to the client, in PEM format. They do not decide what is trusted. */
+  /**
+   * The CAs whose names the handshake sends to the client, in PEM format. The names only help the client to choose a
+   * certificate. `verify` decides whether that certificate is trusted.
+   */
   readonly advertisedCas: string;
   /** If set, a client without a valid certificate from this CA is disconnected after the handshake. */
   readonly required: ClientCa | undefined;
@@ -85,8 +92,11 @@ export interface ClientTrust {
 
 export type PeerCertificate =
   /**
-   * The handshake did not request a certificate for this CA. Either the connection is plain HTTP, or the handshake was
-   * for another host or a previous CA, or the runtime cannot request certificates.
+   * The handshake did not request a certificate for this CA, for one of these reasons:
+   * - The connection is plain HTTP.
+   * - The handshake was for another host.
+   * - The CA was configured after the handshake.
+   * - The runtime cannot request certificates.
    */
   | { readonly status: "notRequested" }
   /** The client sent no certificate. */
@@ -133,7 +143,7 @@ export interface WireConnectOptions extends EndpointAddress {
     readonly protocols: readonly string[];
     /**
      * How to verify the backend's certificate. If absent, any certificate is accepted, because pods use self-signed
-     * certificates. If it has no `ca`, the public CAs are trusted.
+     * certificates. If `verify` is set without a `ca`, the public CAs are trusted.
      */
     readonly verify?: BackendVerification | undefined;
     /** The client certificate to present if the backend requests one. */
@@ -157,7 +167,7 @@ export interface SocketProvider {
   connect(options: WireConnectOptions, outcome: WireOutcome): { cancel(): void };
   /** Sets the handler for errors thrown by event handlers. Such an error is a bug, and resets only its connection. */
   onInternalError(handler: (error: unknown) => void): void;
-  /** Calls back after the pending events, so that everything written until then is sent together. */
+  /** Runs `callback` after the pending socket events have been handled. Callers use this to combine several writes. */
   afterEvents(callback: () => void): void;
 }
 

@@ -22,13 +22,16 @@ import {
 } from "./wire.ts";
 
 /**
- * Implements `SocketProvider`, the ingress proxy's sockets, with Bun.listen and Bun.connect. In addition to the quirks
- * that tcp_bun.ts lists, Bun 1.4.5 has these:
- * - An accepted socket starts with a timeout of 120 s that traffic does not renew.
- * - A listener gets the context for a handshake from its `serverName` handler, which node:tls also uses.
+ * Implements `SocketProvider` with Bun.listen and Bun.connect. A "wire" is a socket of the ingress proxy. Bun 1.4.5 has
+ * these quirks, in addition to those listed in tcp_bun.ts:
+ * - An accepted socket times out after 120 s by default, even if it has traffic.
+ * - A listener calls its `serverName` handler to get the TLS context for a handshake. Bun's node:tls relies on this
+ *   too.
  * - `serverName` is not called for a client that sends no server name.
- * - `handshake` is also called on failure. A TLS session is not resumed under a context with another client CA.
- * - `getPeerCertificate(false)` returns the client's chain, unlike in node:tls, and then issuers from the context.
+ * - The `handshake` handler is called even if the handshake fails.
+ * - A TLS session cannot be resumed if the context's client CA has changed.
+ * - Unlike in node:tls, `getPeerCertificate(false)` returns the client's whole chain. Issuers from the TLS context are
+ *   appended.
  * - With TLS, `end()` waits for the peer's close_notify, and `close()` does not.
  * - After `upgradeTLS`, the plain socket's handlers still see the encrypted bytes.
  */
@@ -44,6 +47,7 @@ const batch = Buffer.allocUnsafeSlow(64 << 10);
 const maxBatchedWriteBytes = 16 << 10;
 let batchedBytes = 0;
 let batchOwner: BunWire | undefined;
+/** The number of nested event handlers that are running. The batch is flushed when the outermost handler returns. */
 let eventDepth = 0;
 
 function flushBatch(): void {
@@ -95,6 +99,7 @@ class BunWire implements AcceptedWire {
     const { trust, chain = [], tlsHost, serverName = "" } = this.tls;
     const peer = trust?.verify(chain, ca) ?? notRequested;
     if (peer.status !== "notRequested") return peer;
+    // The host did not trust `ca` at the time of the handshake. Check whether its configuration has changed since then.
     const current = tlsHost(serverName).clientTrust?.verify(chain, ca) ?? notRequested;
     if (current.status !== "notRequested") this.isHandshakeOutdated = true;
     return trust === undefined ? notRequested : current;
@@ -138,7 +143,7 @@ class BunWire implements AcceptedWire {
   }
 
   /**
-   * Writes to the kernel, and queues whatever the kernel does not accept. Set `isShared` if `bytes` is the batch
+   * Writes to the kernel, and queues whatever the kernel does not accept. Set `mustCopy` if `bytes` is the batch
    * buffer, which is reused.
    */
   writeOrQueue(bytes: Uint8Array, from: number, to: number, isShared: boolean): void {
@@ -320,7 +325,8 @@ function peerChainOf(socket: Socket<BunWire>): X509Certificate[] {
 function selectHost(socket: Socket<BunWire>, tls: ServerTls, serverName: string): TlsHost {
   const { pair, clientTrust } = tls.tlsHost(serverName);
   const trust = tls.offersHttp === false ? undefined : clientTrust;
-  // Let the route reject a missing or invalid certificate, so that the client gets an HTTP error.
+  // Do not reject a missing or invalid certificate in the handshake (the `false` argument). The route rejects it later,
+  // so that the client gets an HTTP error.
   if (trust !== tls.trust) socket.setVerifyMode(trust !== undefined, false);
   tls.trust = trust;
   tls.serverName = serverName;
@@ -496,8 +502,9 @@ function handshakeProblem(
   // negotiated.
   if (!socket.getCipher()?.name) return new Error("the TLS handshake failed");
   if (verify === undefined) return undefined;
-  // Ignore Bun's name mismatch error. Bun checks the certificate against the SNI name, but the expected name may
-  // differ. That check comes after the chain is verified.
+  // Ignore Bun's name mismatch error and check the name here, because Bun compares against the SNI name, which may not
+  // be the expected name. This cannot hide an invalid chain, because Bun checks the name only after it has verified the
+  // chain.
   const isNameMismatch = !!error && "code" in error && error.code === "ERR_TLS_CERT_ALTNAME_INVALID";
   return error && !isNameMismatch ? error : identityProblem(verify, socket.getPeerCertificate());
 }

@@ -25,6 +25,7 @@ let reportError: (error: unknown) => void = () => {};
 
 type Handshake = (plain: net.Socket, onSecured: (socket: tls.TLSSocket) => void) => void;
 
+/** Adapts a node:net socket to `Wire`, the ingress proxy's socket interface. */
 class NodeWire implements AcceptedWire {
   events: StreamEvents = noEvents;
   protocol = "";
@@ -73,8 +74,8 @@ class NodeWire implements AcceptedWire {
   }
 
   /**
-   * Not supported: node:tls requests client certificates only for a whole listener, and Deno's implementation reports
-   * every client as authorized.
+   * Always returns `notRequested`, because this implementation does not support client certificates. node:tls cannot
+   * request them per host, and Deno reports every client as authorized.
    */
   peerCertificate(): PeerCertificate {
     return notRequested;

@@ -10,12 +10,16 @@ import type { Endpoint } from "./endpoints.ts";
 export interface Affinity {
   /** Returns the preferred endpoint, or undefined to let the load balancer choose. */
   pick(tried: ReadonlySet<Endpoint> | undefined): Endpoint | undefined;
-  /** The response headers, with a cookie for `endpoint` if the client needs one. */
+  /**
+   * Returns the response headers. Adds a Set-Cookie header if the client's affinity cookie does not already point to
+   * `endpoint`.
+   */
   withCookie(headers: Headers, endpoint: Endpoint | undefined): Headers;
 }
 
 /**
- * Returns the request's affinity, if the backend has any. As in ingress-nginx, a cookie takes precedence over a hash.
+ * Returns the request's session affinity, or undefined if the backend uses none. If both a cookie and a hash are
+ * configured, the cookie is used, as in ingress-nginx.
  */
 export function affinityOf(backend: LiveBackend, context: RequestContext, nowMs: () => number): Affinity | undefined {
   const { affinityCookie, hashBy } = backend.state;
@@ -34,7 +38,7 @@ export function affinityOf(backend: LiveBackend, context: RequestContext, nowMs:
   return { pick: (tried) => highestScoring(backend.balancer.endpoints, key, tried), withCookie: (headers) => headers };
 }
 
-/** The endpoint of `backend` that the request's affinity cookie names. */
+/** Returns the endpoint that the request's affinity cookie points to, if the backend still has that endpoint. */
 export function cookieEndpoint({ state, balancer }: LiveBackend, headers: Headers): Endpoint | undefined {
   const value = state.affinityCookie && cookieValue(headers, state.affinityCookie.name);
   return value === undefined ? undefined : balancer.endpoints.find(({ affinityToken }) => affinityToken === value);

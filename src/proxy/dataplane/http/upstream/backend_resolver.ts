@@ -1,7 +1,10 @@
 import { forbiddenAddressKind } from "../../../../ingress/backend_hosts.ts";
 import { CidrSet } from "../../../../ingress/cidr.ts";
 
-/** Resolves a name as a pod would. It has its own cache and timeout, and returns no addresses if it fails. */
+/**
+ * Resolves a DNS name as a pod would. The function handles caching and timeouts itself, and returns no addresses on
+ * failure.
+ */
 export type Lookup = (name: string) => Promise<{ readonly addresses: readonly string[] }>;
 
 export interface BackendResolverOptions {
@@ -19,8 +22,8 @@ export class BackendResolver {
   }
 
   /**
-   * Returns the usable addresses of a name, sorted so that callers can rotate through them. If there are none, logs a
-   * warning and returns an empty list.
+   * Resolves a DNS name, and drops forbidden addresses such as loopback, pod and Service IPs. The result is sorted, so
+   * that callers can rotate through it in a stable order. Logs a warning if the result is empty.
    */
   async addressesOf(name: string): Promise<readonly string[]> {
     const { lookup, clusterNetworks, warn } = this.#options;

@@ -42,8 +42,9 @@ const empty = new Uint8Array();
 
 /** An HTTP/1.1 connection to an endpoint, which has one request in flight at a time. */
 export class Http1Endpoint implements StreamEvents, UpstreamRequest, BodySink {
+  /** The socket to the endpoint. */
   readonly wire: Wire;
-  /** When the connection became idle, on its owner's clock. */
+  /** The monotonic time at which the connection became idle. Set by the pool. */
   idleSinceMs = 0;
   readonly #owner: Http1EndpointOwner;
   readonly #headReader = new HeadReader();
@@ -198,7 +199,8 @@ export class Http1Endpoint implements StreamEvents, UpstreamRequest, BodySink {
   }
 
   #switchProtocols(events: UpstreamEvents, head: ResponseHead, chunk: Uint8Array, at: number): void {
-    // A tunnel bypasses the routes, so only a complete upgrade request may open one.
+    // After a protocol switch, bytes are relayed without routing or access control. So allow the switch only if the
+    // client requested an upgrade and its request was sent in full.
     if (head.upgrade === undefined || !this.#mayUpgrade || !this.#isRequestSent) {
       this.#fail("it switched protocols without a matching request");
       return;
@@ -223,10 +225,10 @@ export class Http1Endpoint implements StreamEvents, UpstreamRequest, BodySink {
     const [events, trailers] = [this.#events, this.#trailers];
     this.#isResponseComplete = false;
     this.#events = undefined;
-    // Reading may still be paused if the response ended while the client was slow.
+    // Resume reading, which may have been paused for a slow client.
     this.setReadingResponse(true);
-    // Return the connection to the pool first, so that the client's next request can use it. The connection is not
-    // reusable if the response arrived before the request was complete.
+    // Return the connection to the pool before calling `responseEnded`, so that the client's next request can reuse the
+    // connection. Close it instead if the backend responded before the request was sent in full.
     if (this.#isKeepAlive && this.#isRequestSent && !this.#isClosed && this.wire.unwrittenBytes === 0)
       this.#owner.connectionIdle(this);
     else this.#closeConnection();
@@ -245,6 +247,7 @@ export class Http1Endpoint implements StreamEvents, UpstreamRequest, BodySink {
     const events = this.#events;
     this.#events = undefined;
     this.#closeConnection();
+    // `true` means that the backend may have processed the request.
     events?.upstreamFailed(reason, true);
   }
 }

@@ -66,10 +66,12 @@ export class Http2Endpoint implements Http2ConnectionOwner {
     this.http2.closeGracefully("not needed any more");
   }
 
+  /** Called if the backend opens a stream, which only clients may do. */
   opened(): StreamOwner {
     throw new Error("a server opened a stream");
   }
 
+  /** Called when the connection's capacity for new streams changes. */
   changed(): void {
     if (!this.http2.acceptsStreams) this.#onLost(this);
   }
@@ -156,7 +158,7 @@ class Http2Call implements StreamOwner, UpstreamRequest {
     }
     if (this.#remainingBytes !== undefined) {
       this.#remainingBytes -= to - from;
-      // An HTTP/1.1 client would read the excess as the next response.
+      // Reject bytes beyond Content-Length, because a client that uses HTTP/1.1 would read them as the next response.
       if (this.#remainingBytes < 0) {
         this.#fail("a body that is longer than its Content-Length");
         return;
@@ -170,6 +172,7 @@ class Http2Call implements StreamOwner, UpstreamRequest {
     if (isEnd && !this.#isFinished) this.#end(undefined);
   }
 
+  /** Returns flow-control credit for the received bytes, so that the backend can send more. */
   #acknowledgeData(): void {
     const bytes = this.#unreadBytes;
     this.#unreadBytes = 0;
@@ -190,6 +193,7 @@ class Http2Call implements StreamOwner, UpstreamRequest {
   #fail(reason: string): void {
     this.#isFinished = true;
     this.#http2.reset(this.#stream, errorCode.protocolError);
+    // `true` means that the backend may have processed the request.
     this.#events.upstreamFailed(reason, true);
   }
 
@@ -207,6 +211,7 @@ class Http2Call implements StreamOwner, UpstreamRequest {
 interface Http2Response {
   readonly status: number;
   readonly headers: Headers;
+  /** The body length in bytes, or one of the negative constants `noBody` and `chunkedBody` (unknown length). */
   readonly length: number;
 }
 

@@ -35,8 +35,9 @@ const maxIdleConnections = 256;
 /** How long an idle connection is kept. Many backends close it sooner, some after only 5 s. */
 const idleTimeoutMs = 60_000;
 /**
- * The maximum idle time of a pooled connection for a request that cannot be resent. A backend may close an idle
- * connection just as a request is sent on it, so this must be below common idle timeouts, such as Gunicorn's 2 s.
+ * A request that cannot be retried reuses a connection only if it has been idle for at most this long. Otherwise the
+ * backend might close the connection just as the request is sent. The value must be below common idle timeouts, such as
+ * Gunicorn's 2 s.
  */
 const maxIdleWithoutRetryMs = 1000;
 const sweepIntervalMs = 10_000;
@@ -114,7 +115,7 @@ export class Endpoint implements EndpointAddress, Http1EndpointOwner {
     return connection;
   }
 
-  /** Opens a connection. No callback is called after `cancel`. */
+  /** Opens an HTTP connection. No callback is called after `cancel`. */
   connect(outcome: EndpointOutcome): { cancel(): void } {
     if (this.#isHttp2) return this.#connectHttp2(outcome);
     return this.open({
@@ -123,7 +124,7 @@ export class Endpoint implements EndpointAddress, Http1EndpointOwner {
     });
   }
 
-  /** Opens a raw connection, without an HTTP protocol on it. */
+  /** Opens a TCP or TLS socket (a `Wire`) without starting HTTP on it. */
   open(outcome: WireOutcome): { cancel(): void } {
     if (!this.#target.isDnsName) return this.#dial(this.address, outcome);
     let attempt: { cancel(): void } | undefined;
@@ -248,8 +249,8 @@ export class Endpoint implements EndpointAddress, Http1EndpointOwner {
 }
 
 /**
- * Tracks the backend endpoints in the proxy's configuration ("state"). An endpoint's object, including its connection
- * pool, is reused for as long as the endpoint stays configured.
+ * Tracks the backend endpoints in the proxy's configuration. For each configuration update, call `acquireAll` for every
+ * backend, then call `commit`. An endpoint that stays configured keeps its `Endpoint` object and its connection pool.
  */
 export class Endpoints {
   readonly #options: EndpointOptions;
@@ -261,7 +262,7 @@ export class Endpoints {
     this.#options = options;
   }
 
-  /** The endpoints of a backend, for a state that is being prepared. */
+  /** Returns a backend's endpoints, and marks them as used by the next configuration. */
   acquireAll({ endpoints, dnsName, protocol, tls }: HttpBackend): Endpoint[] {
     const addresses = dnsName === undefined ? endpoints : [{ address: dnsName.name, port: dnsName.port }];
     const commonFields = { protocol, isDnsName: dnsName !== undefined, ...(tls === undefined ? {} : { tls }) };
@@ -277,7 +278,7 @@ export class Endpoints {
     return endpoint;
   }
 
-  /** Activates the new state, and removes the endpoints that were not acquired since the last commit. */
+  /** Activates the next configuration, and removes the endpoints that were not acquired since the last commit. */
   commit(): void {
     for (const [key, endpoint] of this.#currentEndpoints)
       if (this.#nextEndpoints.get(key) !== endpoint) endpoint.remove();

@@ -4,6 +4,8 @@ import { RestrictedTargets } from "./restricted_targets.ts";
 test("recognises a restricted node port on every host and node address", () => {
   const targets = new RestrictedTargets(() => ["172.17.0.1"]);
   expect(targets.has("192.0.2.1", 30080)).toBe(false);
+  // A target is restricted if connecting to it would bypass a NetworkPolicy. `addressed` lists individual address:port
+  // targets.
   targets.configure({ addressed: ["192.0.2.9:81"], nodePorts: [30080], nodeAddresses: ["192.0.2.1"] });
   for (const address of ["192.0.2.1", "::ffff:192.0.2.1", "172.17.0.1"]) expect(targets.has(address, 30080)).toBe(true);
   expect(targets.has("192.0.2.9", 81)).toBe(true);

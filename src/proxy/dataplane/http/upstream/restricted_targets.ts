@@ -2,13 +2,15 @@ import { parseBackendHost } from "../../../../ingress/backend_hosts.ts";
 import type { RestrictedFrontends } from "../../../../ingress/http_state.ts";
 
 /**
- * Detects backend addresses, such as node ports, that the kernel would forward to a pod while bypassing the pod's
- * NetworkPolicy. The control plane normally replaces such backends with the pods' own addresses. This check covers the
- * cases that the control plane cannot detect: DNS names, and host addresses that are not listed on a Node.
+ * Detects addresses that the ingress proxy must not connect to, because the connection would bypass a pod's
+ * NetworkPolicy. An example is a node port that forwards to such a pod.
+ *
+ * The control plane normally replaces these backend addresses with pod IPs. It cannot do so for DNS names, or for host
+ * addresses that no Node lists, so the proxy checks as well.
  */
 export class RestrictedTargets {
   readonly #localAddresses: () => readonly string[];
-  /** The restricted frontends that have a specific address, as "ADDRESS:PORT". */
+  /** The restricted targets that apply to a single IP address, as "ADDRESS:PORT". */
   #addressPorts: ReadonlySet<string> = new Set();
   #nodePorts: ReadonlySet<number> = new Set();
   #nodeAddresses: ReadonlySet<string> = new Set();

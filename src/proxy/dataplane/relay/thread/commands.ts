@@ -9,9 +9,17 @@ export interface ThreadSetup {
    * alone would not wake it.
    */
   readonly wakeFd: number;
+  /** The connection limit that both threads share, and their connection counters in shared memory. */
   readonly budget: { readonly limit: number; readonly counts: Int32Array };
 }
 
+/**
+ * A command to the forwarding thread. `relay` is the ID of a relay, which is a listening socket with its load balancer.
+ * - "open" creates a relay, and "setTargets" replaces its endpoints.
+ * - "stop" makes one relay stop accepting connections.
+ * - "abort" resets the connections of all relays.
+ * - "end" does the same as "abort", and then exits the thread.
+ */
 export type ThreadCommand =
   | { readonly type: "open"; readonly relay: number; readonly bind: RelayAddress; readonly targets: RelayTargets }
   | { readonly type: "setTargets"; readonly relay: number; readonly targets: RelayTargets }

@@ -38,6 +38,7 @@ export class EpollStream implements Stream, Watcher {
   #hasReceivedEof = false;
   #isPaused = false;
   #isReadScheduled = false;
+  /** What to do once the write queue is empty. "finish" means to half-close the socket. */
   #afterFlush: "finish" | "close" | undefined;
 
   constructor(loop: EventLoop, fd: number) {
@@ -51,7 +52,8 @@ export class EpollStream implements Stream, Watcher {
     if (events & writable && this.#queue !== undefined) this.#flush(this.#queue);
     this.#read();
     if (!(events & failed)) return;
-    // Forward the data that arrived before the RST, until the other side applies back-pressure.
+    // The connection was reset. First deliver the data that arrived before the RST. Stop early if the consumer pauses
+    // this stream.
     while (this.#mayRead) this.#read();
     this.#closeAndNotify(new Error("the connection was reset"));
   }

@@ -28,16 +28,17 @@ export class EventLoop implements Clock {
   readonly #events = new Int32Array(batchSize * eventSize);
   readonly #eventsPointer = ptr(this.#events);
   readonly #registration = new Int32Array(eventSize);
-  /**
-   * The watchers, indexed by file descriptor. A descriptor number can be reused within one batch of events, so each
-   * event also has a serial number that is checked against `#serials`.
-   */
+  /** The watchers, indexed by file descriptor. */
   readonly #watchers: (Watcher | undefined)[] = [];
+  /**
+   * The serial number of each descriptor's current registration. A descriptor can be closed and reused while a batch of
+   * events is being handled. Each event therefore includes a serial number, and is ignored if that number is outdated.
+   */
   readonly #serials: number[] = [];
   #serial = 0;
   /**
-   * The timers, grouped by delay, so that each set's insertion order is also its firing order. There are only two or
-   * three different delays.
+   * The timers, grouped by delay. Timers with the same delay fire in the order in which they were added, so no sorting
+   * is needed. In practice there are only two or three groups.
    */
   readonly #timers = new Map<number, Set<PendingTimer>>();
   #deferredWork: (() => void)[] = [];

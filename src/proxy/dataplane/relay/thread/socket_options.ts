@@ -14,8 +14,8 @@ function setOption(fd: number, level: number, name: number, optionValue: number,
 /** Sets TCP_NODELAY. Accepted sockets inherit the option from their listener. */
 export const setNoDelay = (fd: number): void => setOption(fd, abi.IPPROTO_TCP, abi.TCP_NODELAY, 1);
 /**
- * Sets TCP_QUICKACK. While the option is off, the handshake's final ACK waits up to 200 ms to be sent with the first
- * data. Turning it on sends any pending ACK.
+ * Sets TCP_QUICKACK. While the option is off, the kernel delays the handshake's final ACK by up to 200 ms, so that the
+ * ACK can share a packet with the first data. Turning the option on sends any delayed ACK.
  */
 export const setQuickAck = (fd: number, isEnabled: boolean): void =>
   setOption(fd, abi.IPPROTO_TCP, abi.TCP_QUICKACK, Number(isEnabled));

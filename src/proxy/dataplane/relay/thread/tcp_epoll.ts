@@ -22,7 +22,7 @@ const maxAccepts = 64;
 /** The retry delay after accept fails for lack of descriptors or memory. Clients wait in the kernel's queue. */
 const acceptRetryMs = 100;
 
-/** struct sockaddr_in, and its length. */
+/** A reusable `struct sockaddr_in`, into which accept4 and getsockname write an address. */
 const sockaddr = new Uint8Array(abi["sizeof(struct sockaddr_in)"]);
 const sockaddrView = new DataView(sockaddr.buffer);
 const sockaddrLength = Int32Array.of(sockaddr.length);
@@ -88,7 +88,7 @@ class Listener implements TcpListener, Watcher {
     this.#loop.defer(this.#deferAccept());
   }
 
-  /** Marks an accept as scheduled, and returns the callback that performs it. */
+  /** Pauses accepting connections, and returns a callback that resumes it. */
   #deferAccept(): () => void {
     this.#isAcceptScheduled = true;
     return () => {
@@ -144,6 +144,7 @@ class ConnectAttempt implements Watcher {
     const backend = new EpollStream(this.#loop, this.#fd);
     this.#loop.setWatcher(this.#fd, backend);
     backend.events = this.#outcome.opened(backend);
+    // If no data was written, the delayed ACK is still pending, so send it now.
     if (!backend.hasWritten) setQuickAck(this.#fd, true);
     backend.handleEvents(events);
   }

@@ -1,6 +1,6 @@
 /**
- * The entry point of the forwarding thread. It runs the same relay code as the main thread, with its own sockets and
- * event loop.
+ * The entry point of the proxy's forwarding thread. The thread runs TCP relays (listening sockets that forward
+ * connections to endpoints). It uses the same relay code as the main thread, but has its own sockets and event loop.
  */
 import { receiveMessageOnPort, workerData } from "node:worker_threads";
 import type { Clock } from "../../../../env/clock.ts";
@@ -21,8 +21,10 @@ const idleCheckMs = 10_000;
  * allocated. Returns a function to call after each piece of work.
  */
 function collectWhenIdle(clock: Clock): () => void {
-  // "quiet" means that there has been no work since the last check. If the next check also finds none, the thread is
-  // idle.
+  // The states are:
+  // - "working": there has been work since the last check.
+  // - "quiet": there has been no work since the last check, and another check is scheduled.
+  // - "idle": a full interval has passed without work, and no check is scheduled.
   let state: "idle" | "working" | "quiet" = "idle";
   const check = () => {
     state = state === "working" ? "quiet" : "idle";
@@ -57,6 +59,8 @@ export async function runRelayThread(): Promise<void> {
       }
       case "setTargets": {
         const lastPickMs = await relaysById.get(command.relay)?.setTargets(command.targets);
+        // Respond with the time since the load balancer last picked an endpoint. A timestamp would not work, because
+        // each thread has its own clock.
         return loop.monotonicMs() - (lastPickMs ?? Number.NEGATIVE_INFINITY);
       }
       case "stop":

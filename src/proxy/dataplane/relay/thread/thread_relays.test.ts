@@ -17,6 +17,9 @@ afterEach(async () => {
   for (const cleanUp of cleanUps.splice(0)) await cleanUp();
 });
 
+/**
+ * Starts the proxy's forwarding thread. `relays.open` then opens a port that forwards connections to the given targets.
+ */
 async function start(entry = "../../../../main.ts", budget = new SharedBudget(100)) {
   const failures: Error[] = [];
   const failed = (error: Error) => void failures.push(error);
@@ -61,6 +64,7 @@ test("both threads share one connection limit", async () => {
   const budget = new SharedBudget(3);
   const { relays } = await start(undefined, budget);
   const { port } = await relays.open(bind, targets(backend().endpoint));
+  // Simulate two open connections on the main thread.
   budget.open += 2;
   expect(await roundTrip(port)).toBe("x");
   expect(await roundTrip(port)).toMatch(/ECONNRESET|EPIPE/);
@@ -79,7 +83,8 @@ test("reports a port that is in use and keeps accepting commands", async () => {
 });
 
 test("an endpoint that never accepts is skipped after two seconds", async () => {
-  // Create a listening socket that never accepts, and fill its accept queue with one client.
+  // Create a listening socket (AF_INET = 2, SOCK_STREAM = 1) that never accepts, and fill its accept queue with one
+  // client.
   const listenerFd = system.socket(2, 1, 0);
   cleanUps.push(() => system.close(listenerFd));
   const socketAddress = Uint8Array.of(2, 0, 0, 0, 127, 0, 0, 1, ...new Uint8Array(8));
@@ -108,7 +113,7 @@ test("data after an urgent byte is forwarded without waiting for more data", asy
   expect(system.connect(fd, Uint8Array.of(2, 0, port >> 8, port & 255, 127, 0, 0, 1, ...new Uint8Array(8)), 16)).toBe(
     0,
   );
-  // With TCP_CORK, all three writes arrive together.
+  // Set TCP_CORK (level 6, option 3), so that all three writes arrive together. The "!" is sent with MSG_OOB (flag 1).
   const cork = (on: number) => system.setsockopt(fd, 6, 3, Int32Array.of(on), 4);
   cork(1);
   for (const [text, flags] of [

@@ -1,6 +1,6 @@
 /**
- * The main thread's handle on the thread that forwards Services in userspace. DESIGN.md explains why that thread
- * exists.
+ * Lets the main thread control the worker thread that forwards Service traffic in userspace. The worker runs relays:
+ * each relay is a listening socket with its load balancer. DESIGN.md explains why the worker exists.
  */
 
 import { MessageChannel, type MessagePort, Worker } from "node:worker_threads";
@@ -79,6 +79,8 @@ export class ThreadRelays implements TcpRelays {
     return {
       port: await this.#request({ type: "open", relay, bind, targets }),
       setTargets: async (next) => {
+        // The worker responds with the time since its load balancer last picked an endpoint. Convert that duration to a
+        // timestamp on this thread's clock.
         const msSinceLastPick = await this.#request({ type: "setTargets", relay, targets: next });
         return this.#clock.monotonicMs() - msSinceLastPick;
       },

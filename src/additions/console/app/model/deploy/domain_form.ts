@@ -1,4 +1,4 @@
-/** The form fields that give a Compose project or a Dockerfile app a domain. */
+/** The form fields for assigning a domain name to an app that is deployed from a Compose file or a Dockerfile. */
 
 import type { DomainOptions } from "../../../../compose/domain.ts";
 import type { TlsMode } from "../../../../wherry_api/networking/tls_annotation.ts";
@@ -15,7 +15,10 @@ export const domainFormOf = ({ host = "", port, tls = "auto" }: DomainOptions): 
   port: `${port ?? ""}`,
 });
 
-/** Omits empty fields. A pasted URL such as https://shop.example.com/ becomes its hostname. */
+/**
+ * Converts the form to deploy options, omitting empty fields. A pasted URL such as https://shop.example.com/ is reduced
+ * to its hostname.
+ */
 export function domainOf(form: DomainForm): DomainOptions {
   const host = form.host.trim().replace(/^https?:\/\/|\/$/g, "");
   return { ...(host ? { host, tls: form.tls } : {}), ...(form.port ? { port: Number(form.port) } : {}) };

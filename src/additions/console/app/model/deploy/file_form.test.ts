@@ -6,6 +6,7 @@ test("an upload keeps its bytes, and replaces the file of the same name", () => 
   expect(script).toEqual({ path: "a.sh", text: "#!/bin/sh\r\n", isExecutable: true });
   expect(uploadedFile("a.png", Uint8Array.of(0xff, 1)).base64).toBe("/wE=");
   const compose = uploadedFile("compose.yaml", Buffer.from("\uFEFFservices:"));
+  // A file with an empty path holds pasted text. Its name is derived from its contents, here compose.yaml.
   expect(withFiles([{ path: "", text: "services:" }, script], [compose])).toEqual([compose, script]);
   expect(compose.text).toStartWith("\uFEFF");
 });

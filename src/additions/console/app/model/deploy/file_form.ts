@@ -72,8 +72,10 @@ export function withFiles(files: readonly RequestFile[], added: readonly Request
 
 /**
  * Builds the deploy request, or returns undefined if there are no files. If `usedVariables` is given, unused variables
- * are omitted, except those in `savedVariables`. A removed service's volume remains, and a saved variable may be the
- * only copy of the password for its data.
+ * are omitted.
+ *
+ * Variables from the previous deploy (`savedVariables`) are kept even if they are unused. For example, removing a
+ * database service leaves its volume behind, and the variable may be the only copy of the database's password.
  */
 export function requestOf(
   form: FileForm,
@@ -87,7 +89,8 @@ export function requestOf(
   const paths = files.map(({ path }) => path);
   return {
     files,
-    // List the paths explicitly. Otherwise the server would prefer a Compose file, and skip a malformed manifest.
+    // List the files to deploy in `paths`. Otherwise the server would choose them itself: it prefers a Compose file,
+    // and skips a malformed manifest instead of reporting the error.
     ...(paths.includes(pastedManifestName) ? { paths: paths.filter((path) => /\.(ya?ml|json)$/.test(path)) } : {}),
     ...(paths.length === 1 ? { paths } : {}),
     variables: Object.fromEntries(Object.entries(form.variables).filter(([name, value]) => value && isUsed(name))),
@@ -101,8 +104,8 @@ export function requestOf(
 }
 
 /**
- * Whether deploying the saved files unchanged would modify existing objects, and so revert changes that were made in
- * the cluster.
+ * Whether a redeploy would revert edits that were made directly in the cluster. `preview` must be for the unedited
+ * files of the previous deploy, so that any change to an existing object is a revert.
  */
 export const revertsChanges = (preview: Pick<Preview, "changes"> | undefined): boolean =>
   preview?.changes.some(({ action, fields }) => action !== "create" && fields.length > 0) === true;
@@ -114,8 +117,8 @@ export function formOf(request: DeployRequest): FileForm {
 }
 
 /**
- * Rebases the user's edits (the difference between `base` and `form`) onto `latest`. Throws if the user and `latest`
- * have both changed the same file.
+ * Rebases the user's edits (the difference between `base` and `form`) onto `latest`. Throws if an edited file has a
+ * conflicting change in `latest`.
  */
 export function rebaseForm(form: FileForm, base: FileForm, latest: FileForm): FileForm {
   if (JSON.stringify(base) === JSON.stringify(latest)) return form;

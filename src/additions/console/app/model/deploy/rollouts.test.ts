@@ -1,8 +1,10 @@
 import { expect, test } from "bun:test";
 import { type ObservedApp, type UnfinishedWorkload, unfinishedWorkloads } from "./rollouts.ts";
 
+/** A "held" rollout is deliberately waiting, for example because it is paused. */
 const rollout = (state: "progressing" | "held") => ({ rollout: { state, reason: "" } });
 
+// An expected state of undefined means that the object is not reported, because there is nothing to wait for.
 test.each<[string, Partial<ObservedApp["status"]> | undefined, UnfinishedWorkload["state"] | undefined]>([
   ["Deployment", { state: "healthy" }, undefined],
   ["Deployment", { state: "stopped" }, undefined],

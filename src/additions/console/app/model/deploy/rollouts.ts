@@ -1,6 +1,6 @@
 /**
- * Checks whether applied workloads are running. The console needs this because the server does not wait for Jobs and
- * rollouts to finish. The functions here are pure.
+ * Tracks the rollouts and Jobs that a deploy started. The console must do this itself, because the server responds
+ * without waiting for them. The functions here are pure.
  */
 import type { ObjectRef } from "../../../../deploy/manifest.ts";
 import type { Health } from "../../../../diagnosis/app_health.ts";
@@ -12,14 +12,14 @@ export interface ObservedApp extends Pick<ObjectRef, "kind" | "namespace" | "nam
 
 export interface UnfinishedWorkload {
   readonly name: string;
-  /** "unknown" means that the user may not read the workload, or that it has been deleted. */
+  /** "unknown" means that the workload has been deleted, or that the user lacks permission to read it. */
   readonly state: "failing" | "pending" | "unknown";
   readonly reason?: string | undefined;
 }
 
 /**
- * Returns the applied workloads that are not running yet. A workload is finished if it runs its new version, has
- * completed or is stopped.
+ * Returns the applied workloads that are unfinished. A workload is finished once it runs its new version, has completed
+ * or is stopped.
  */
 export function unfinishedWorkloads(applied: readonly ObjectRef[], apps: readonly ObservedApp[]): UnfinishedWorkload[] {
   return applied.flatMap(({ apiVersion, kind, namespace, name }): UnfinishedWorkload[] => {

@@ -6,6 +6,7 @@ import { templateKinds, templateOf } from "./templates.ts";
 
 test("the API accepts every template as it is", async () => {
   await simulate(1, async (sim) => {
+    // `core` handles API requests. `complete` runs the simulation until a promise settles.
     const { core, kinds, complete } = await startControlPlane(sim, { onlyApi: true });
     for (const [apiVersion = "", kind = ""] of templateKinds.map((key) => key.split(" "))) {
       const resource = kinds.byKind(apiVersion, kind);

@@ -1,5 +1,5 @@
 /**
- * Example manifests that the console's editor starts with when the user creates an object. The functions here are pure.
+ * Example manifests for pre-filling the console's editor when the user creates an object. The functions here are pure.
  */
 import type { ServedKind } from "../discovery.ts";
 import { yamlOf } from "../manifest.ts";

@@ -1,6 +1,10 @@
 import { expect, test } from "bun:test";
 import { forecastFindings, lagOf } from "./forecast.ts";
 
+/**
+ * Builds a node's forecast data. `watchedMinutes` is how long the node has been collecting samples. `ownWrittenBytes`
+ * counts Wherry's disk writes, and `machineWrittenBytes` counts those of the whole host.
+ */
 const node = (growthBytesPerDay: number | undefined, watchedMinutes = 1440, availableBytes = 50e9) => ({
   name: "n1",
   watchedMinutes,

@@ -1,6 +1,6 @@
 /**
- * Derives warnings about disks that are filling up and about clock skew, and computes certificate expiry and
- * replication lag. The functions here are pure.
+ * Derives warnings (findings) about low disk space and clock skew. Also computes replication lag and the days until a
+ * certificate expires. The functions here are pure.
  */
 import type { Finding } from "../../../../diagnosis/finding.ts";
 import { diskForecastFindings } from "../../../../diagnosis/findings/forecast_findings.ts";

@@ -3,7 +3,7 @@ import type { CountSeries, NodeTimeSeries, TimeSeriesQuery } from "../../../../w
 import type { App } from "../apps.ts";
 
 export interface Load {
-  /** Seconds since the epoch, the oldest first. */
+  /** The time of each step (sampling interval), in seconds since the epoch, oldest first. */
   readonly times: readonly number[];
   readonly cpuMillis: readonly (number | null)[];
   readonly memoryBytes: readonly (number | null)[];
@@ -44,8 +44,8 @@ export function loadOf(app: App, allSeries: readonly NodeTimeSeries[], steps: nu
 }
 
 /**
- * Whether the pod belongs to the app. Deleted pods are recognised by their generated names. `parts` holds the names of
- * the app's ReplicaSets or Jobs.
+ * Whether the pod belongs to the app. Deleted pods are recognised by their generated names. `dependentNames` holds the
+ * names of the app's ReplicaSets or Jobs.
  */
 function isPodOf({ name, typeName, parts, pods }: App, pod: string): boolean {
   if (pods.some(({ metadata }) => metadata.name === pod)) return true;

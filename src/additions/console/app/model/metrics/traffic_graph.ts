@@ -4,6 +4,7 @@
  */
 import type { TrafficFlow, TrafficPeer } from "../../../../wherry_api/metrics/traffic_report.ts";
 
+/** An edge of the graph: the traffic from a client to the app that it calls. `from` and `to` are box keys. */
 export interface Call {
   readonly from: string;
   readonly to: string;
@@ -53,7 +54,7 @@ export function trafficGraphOf(keys: readonly string[], calls: readonly Call[], 
   let y = 0;
   for (const layer of [...layers, isolated]) {
     if (layer.length === 0) continue;
-    // Distribute the boxes evenly over the rows.
+    // If a layer is too wide for one row, distribute its boxes evenly over several rows.
     const rows = Math.ceil(layer.length / columns);
     const boxesPerRow = Math.ceil(layer.length / rows);
     for (let row = 0; row < rows; row++) {
@@ -139,7 +140,7 @@ function withoutCycles(keys: readonly string[], calls: readonly Call[]): Call[] 
   return acyclicCalls;
 }
 
-/** Sorts each layer so that boxes are below their callers, which reduces crossing lines. */
+/** Orders each layer from left to right by the mean position of each box's callers, which reduces crossing lines. */
 function sortLayers(layers: readonly string[][], calls: readonly Call[]): string[][] {
   const callers = Map.groupBy(calls, ({ to }) => to);
   const positions = new Map<string, number>();

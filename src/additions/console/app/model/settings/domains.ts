@@ -43,12 +43,12 @@ export function domainsOf(app: Pick<App, "services" | "ingresses">): Domain[] {
 }
 
 /**
- * Returns the app's ports that a domain can be routed to. `obvious` is the port to preselect, and is undefined unless
- * one port is clearly the HTTP port.
+ * Returns the app's ports that a domain can be routed to. `defaultPort` is the port to preselect, and is undefined
+ * unless one port is clearly the HTTP port.
  */
 export function portsOf({ services, template, pods }: Pick<App, "services" | "template" | "pods">) {
-  // Prefer ClusterIP Services, because a LoadBalancer Service exposes the same ports under different (host) port
-  // numbers.
+  // Prefer ClusterIP Services. An app's LoadBalancer Service exposes the same container ports, but under their host
+  // port numbers.
   const clusterIpServices = services.filter(({ spec }) => (spec.type ?? "ClusterIP") === "ClusterIP");
   const servicePorts = (clusterIpServices.length > 0 ? clusterIpServices : services).flatMap(
     ({ spec }) => spec.ports ?? [],
@@ -97,6 +97,8 @@ export function planDomain(
     tcpPortsOf(spec.ports ?? []).map((one) => ({ ...one, service: metadata.name })),
   );
   const existingPort = candidates.find((one) => one.port === port) ?? candidates.find((one) => one.targetPort === port);
+  // A Compose app has a Service that forwards all ports. An Ingress needs a declared port, so add the port to that
+  // Service.
   const composeService = app.services.find((service) => hasAllPorts(service) && service.metadata.name === app.name);
   if (existingPort === undefined && composeService !== undefined) {
     const { name, resourceVersion } = composeService.metadata;
@@ -114,7 +116,8 @@ export function planDomain(
   const backend = serviceBackend(serviceName, existingPort?.port ?? port);
   const ingress = hostIngress(unusedName(serviceName, objects.ingresses), host, backend, tls);
   if (existingPort !== undefined) return { ingress };
-  // Omit the project's label, because the next Compose apply would otherwise report the Service as an orphan.
+  // Omit the Compose project label. With it, the next `compose up` would report the Service as an orphan, because the
+  // Service is not in the Compose file.
   const { [composeProjectLabel]: _, ...labels } = app.metadata.labels ?? {};
   const { matchLabels: selector = labels, matchExpressions = [] } = workload.spec?.selector ?? {};
   if (Object.keys(selector).length === 0 || matchExpressions.length > 0)

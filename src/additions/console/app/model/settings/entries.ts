@@ -1,7 +1,4 @@
-/**
- * Reads and edits the values of a Secret or a ConfigMap as text. Both kinds are called a "store" here. The functions
- * here are pure.
- */
+/** Reads and edits the values of a config object (a Secret or a ConfigMap) as text. The functions here are pure. */
 import { EditConflict } from "./workload.ts";
 
 export type StoreKind = "Secret" | "ConfigMap";

@@ -24,7 +24,8 @@ type EnvVar = NonNullable<Container["env"]>[number];
 export interface Variable {
   readonly name: string;
   /**
-   * An "expanded" value has references such as $(NAME). A "computed" value is set by the node, and cannot be edited.
+   * Where the value comes from. "plain" is a literal value, and "expanded" contains references such as $(NAME).
+   * "computed" is set by the kubelet, as with the downward API, and cannot be edited.
    */
   readonly kind: "plain" | "expanded" | "computed" | StoreKind;
   /** The variable's value. Undefined if it is unreadable, missing or binary. */
@@ -35,7 +36,7 @@ export interface Variable {
    */
   readonly entry?: EnvVar | undefined;
   /**
-   * Set if this variable overrides a variable from `envFrom`. Names the Secret or ConfigMap of the overridden variable.
+   * If this variable overrides a variable from `envFrom`, the Secret or ConfigMap that defines the overridden variable.
    */
   readonly overrides?: StoreName | undefined;
 }
@@ -44,6 +45,7 @@ export interface VariableEdit extends Pick<Variable, "name" | "kind" | "entry"> 
   readonly container: string;
   /** The new value, or undefined to remove the variable. */
   readonly value: string | undefined;
+  /** True if the container has no variable of this name yet, in either `env` or `envFrom`. */
   readonly isNew: boolean;
 }
 
@@ -132,7 +134,8 @@ export function planEnvironment(
 ): EnvironmentPlan {
   const name = `${labelValueOf(app.name)}-env-${suffix}`;
   const project = app.labels[composeProjectLabel];
-  // With Compose's labels, the next `compose up` removes the Secret once no revision uses it.
+  // For a Compose app, add the Compose labels too. A later `compose up` then deletes the Secret when it is no longer
+  // used by any revision of the workload.
   const labels = {
     [valuesLabel]: labelValueOf(app.name),
     ...(project === undefined ? {} : { [composeProjectLabel]: project, [environmentLabel]: app.name }),

@@ -1,4 +1,7 @@
-/** Builds merge patches that change an app's workload, based on its latest version. The functions here are pure. */
+/**
+ * Builds merge patches that change an app's workload. Callers pass the workload as they last read it. The functions
+ * here are pure.
+ */
 
 import type { PodSpec } from "../../../../../kinds/core/pod/spec.ts";
 import { compareQuantities, tryParseQuantity } from "../../../../../kinds/machinery/quantity.ts";
@@ -45,7 +48,7 @@ export class EditConflict extends Error {
 
 /**
  * Builds a patch that applies `change` to each container named in `editedNames`. Throws EditConflict if one of these
- * containers is missing. `change` may throw it too.
+ * containers is missing. `change` may also throw EditConflict.
  */
 export function containersPatch(
   { spec }: Workload,
@@ -83,7 +86,7 @@ export function fieldValue({ image = "", resources }: Container, field: Containe
   return `${resources?.[resourceSection]?.[name] ?? ""}`;
 }
 
-/** Why the field is invalid, or undefined if it is valid. `values` returns the form's text for each field. */
+/** Returns why the field is invalid, or undefined if it is valid. `formText` returns the text entered in a field. */
 export function fieldProblem(field: ContainerField, values: (field: ContainerField) => string): string | undefined {
   const text = values(field);
   if (field === "image") return /^\S+$/.test(text) ? undefined : "Enter an image, such as nginx:1.27";
@@ -130,7 +133,10 @@ export function fieldsPatch(workload: Workload, edits: readonly FieldEdit[]): Pa
   });
 }
 
-/** The volumes that two pods would briefly write to at once during a rolling update of an app with one replica. */
+/**
+ * Returns the volumes that the old and the new pod would both write to during a rolling update. Only an app with one
+ * replica is checked.
+ */
 export function volumesAtRisk(workload: Workload): string[] {
   const { strategy, replicas = 1 } = workload.spec ?? {};
   const surges = strategy?.type === "RollingUpdate" && Number.parseInt(`${strategy.rollingUpdate?.maxSurge}`, 10) !== 0;
@@ -167,6 +173,7 @@ export function stopPatch(workload: Workload, shouldStop: boolean): Patch {
   // A workload without replicas (a DaemonSet) is stopped with a node selector that matches no node.
   if (spec?.replicas === undefined)
     return { spec: { template: { spec: { nodeSelector: { [stoppedKey]: shouldStop ? "true" : null } } } } };
+  // While the workload is stopped, an annotation stores its previous replica count.
   const previousReplicas = metadata?.annotations?.[stoppedKey] ?? "";
   return {
     metadata: { annotations: { [stoppedKey]: shouldStop ? `${spec.replicas}` : null } },

@@ -44,8 +44,8 @@ export function AppPage({ cluster, nowMs, rest: [namespace = "", typeName = "", 
       usesControllerRevisions ? controllerRevisionsOf(controllerRevisions.items, uid) : revisionsOf(replicaSets, uid),
     [controllerRevisions.items, replicaSets, uid],
   );
-  // A change to the app adds an entry to the event history. The history cannot be watched, so refresh it when the app's
-  // generation changes.
+  // Wherry keeps a history of Events, and adds an entry whenever the app is changed. That history cannot be watched, so
+  // fetch it again when the app's generation changes.
   const generation = app?.metadata.generation;
   const previousGeneration = useRef(generation);
   useEffect(() => {
@@ -78,6 +78,7 @@ export function AppPage({ cluster, nowMs, rest: [namespace = "", typeName = "", 
     volumes: volumes.items,
     tlsSecrets: cluster.checks.tlsSecrets,
     closedPorts: cluster.checks.closedPorts,
+    // The Ingresses that return 503 because their access control cannot be enforced.
     closedRoutes: cluster.checks.closedRoutes,
   };
   const { source } = originOf(origins, app);

@@ -9,7 +9,10 @@ import { subjectOf } from "../../model/observation.ts";
 import { strings } from "../../strings.ts";
 import { Badge } from "../../ui/index.ts";
 
-/** The app's events, newest first. `events` are the live ones; `past` are from the event history. */
+/**
+ * Returns the app's events, newest first. `liveEvents` come from the Events API, and `pastEvents` from Wherry's
+ * longer-lived event history.
+ */
 export function eventsOf(
   app: App,
   events: readonly Observed<Event>[],

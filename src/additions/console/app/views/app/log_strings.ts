@@ -1,4 +1,6 @@
-/** The UI strings of an app's Logs tab, which the first page does not load. */
+/**
+ * The UI strings of an app's Logs tab. They are in a separate file to keep them out of the console's initial bundle.
+ */
 export const logStrings = {
   search: "Search",
   follow: "Follow",

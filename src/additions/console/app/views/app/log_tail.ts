@@ -6,7 +6,7 @@ import type { App } from "../../model/apps.ts";
 import { pathOf, withoutQuorum } from "../../model/paths.ts";
 
 export interface LogTail extends LastLogLines {
-  /** True for the log of a terminated container, and false for that of a running one. */
+  /** Whether the container that wrote these lines has terminated. */
   readonly hasExited: boolean;
 }
 
@@ -19,7 +19,8 @@ const timeoutMs = 15_000;
  */
 export function useLogTail({ namespace, status }: App, nowMs: number): LogTail | undefined {
   const [tail, setTail] = useState<LogTail>();
-  // If no pod is failing, use a healthy one. When an app is unreachable, its log often shows which port it listens on.
+  // If no pod is failing, read a healthy pod's log. This helps with an unreachable app, because the log often shows
+  // which port the app listens on.
   const pod = status.failingPods[0] ?? status.pods.at(-1);
   const startedContainers = (pod ? statusesOf(pod) : []).filter((one) => one.state?.running ?? lastTermination(one));
   const container =

@@ -13,8 +13,8 @@ import { logStrings } from "./log_strings.ts";
 
 const [maxStoredLines, maxShownLines] = [20_000, 200];
 /**
- * The maximum number of logs to follow. Each log uses a stream on the page's single HTTP/2 connection, which watches
- * also need.
+ * The maximum number of logs to follow. The page has a single HTTP/2 connection with a limited number of streams. Each
+ * log takes one stream, and some must remain for watches.
  */
 const maxFollowedLogs = 50;
 /** New lines are rendered in batches, to limit the work for a container that logs quickly. */
@@ -97,7 +97,7 @@ function Lines({ pods, events, podSelect }: LinesProps) {
       for (const text of lastLines.split("\n")) add(logStrings.gone(name), text, lastSeenMs(event));
     }
   }, [events, pods]);
-  // While following is off, the version stays the same, so new lines are not rendered.
+  // While the Follow checkbox is off, `renderKey` is a constant, so new lines are not rendered.
   const version = isFollowing ? batchCount : -1;
   const rows = useMemo(() => lines.newest(maxShownLines, search).map(rowOf), [version, search]);
   useLayoutEffect(() => {

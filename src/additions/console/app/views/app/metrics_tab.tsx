@@ -22,7 +22,10 @@ const countText = (count: number) => count.toLocaleString("en", { maximumFractio
 const hasEnoughSamples = (values: readonly (number | null)[]) => values.filter((value) => value !== null).length > 1;
 const hasCounts = (values: readonly number[]) => values.some((value) => value > 0);
 
-/** An app's CPU, memory, requests and restarts over a day, with its rollouts and warnings. Empty charts are omitted. */
+/**
+ * Charts an app's CPU, memory, HTTP requests and restarts for up to a day. Rollouts and warning events appear as
+ * markers. Empty charts are omitted.
+ */
 export function MetricsTab({ app, revisions, events, nowMs }: AppTabProps) {
   const span = spanOf(nowMs - Date.parse(app.createdAt));
   // In the response, `silent` lists the nodes that returned no data.

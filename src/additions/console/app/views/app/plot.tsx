@@ -10,7 +10,7 @@ interface PlotProps {
   /** Formats a value for the axis and the hover label. */
   readonly text: (value: number) => string;
   readonly marks: readonly PlotMarker[];
-  /** Draws bars instead of a line. */
+  /** Whether the values are counts. Counts are drawn as bars instead of a line. */
   readonly isCount?: boolean;
 }
 

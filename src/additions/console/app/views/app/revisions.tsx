@@ -32,6 +32,7 @@ export function Revisions({ app, revisions, nowMs }: RevisionsProps) {
   const to = revisions.find(({ number }) => number === selection.to) ?? current;
   const lines = useMemo(() => differenceOf(from?.template, to?.template), [from, to]);
   const { record, source } = originOf(useOrigins(app.namespace), app);
+  // A release is one deploy of the whole project, whereas a revision holds only this workload's pod template.
   const hasReleases = useReleases(app.namespace)(record?.id).length > 0;
   if (from === undefined || to === undefined) return null;
   const releaseHint = hasReleases && (

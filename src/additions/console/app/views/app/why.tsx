@@ -15,13 +15,13 @@ interface WhyProps {
   readonly canRollBack: boolean;
 }
 
-/** The diagnosis of `wherry why`: the root cause, the last log lines, and what to do. */
+/** Shows why an app is failing, as the `wherry why` command does: the root cause, the last log lines and the remedy. */
 export function Why({ app, observation, canRollBack }: WhyProps) {
   const tail = useLogTail(app, observation.nowMs);
   const diagnosis = diagnose({ ...observation, lastLogLines: tail?.hasExited ? [tail] : [] });
   const [cause, ...otherCauses] = diagnosis.causes;
-  // If there is no live log, use the last log lines that the event history saved, but only for a crash. For other
-  // causes those lines would be misleading.
+  // Prefer the lines fetched from the pod. If there are none and the cause is a crash, show the lines saved with the
+  // crash event. For any other cause, those saved lines would be misleading.
   const lines = (tail ?? (cause?.id === "Crash" ? diagnosis.lastLogLines[0] : undefined))?.lines.join("\n");
   const logBox = useRef<HTMLPreElement>(null);
   useLayoutEffect(() => logBox.current?.scrollTo(0, logBox.current.scrollHeight), [lines]);

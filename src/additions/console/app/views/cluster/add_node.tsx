@@ -32,8 +32,8 @@ export function AddNode({ members, nowMs }: ViewProps) {
   const [createdToken, setCreatedToken] = useState<CreatedToken>();
   const { run, isBusy, failure } = useAction();
   const voters = members.value?.members ?? [];
-  // Whether each host is ready. A server is ready when its Node is. A witness has no Node, so it is ready when it is
-  // connected.
+  // Maps each host's name to whether it is ready. A server or an agent is ready if its Node is Ready. A witness only
+  // votes in Raft and has no Node, so it is ready if it is connected.
   const hosts = new Map([
     ...voters.map(({ name, role, connected }) => [name, role === "witness" && connected] as const),
     ...nodes.items.map((node) => [node.metadata.name, isNodeReady(node)] as const),

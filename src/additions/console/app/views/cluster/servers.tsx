@@ -30,6 +30,7 @@ export function Servers({ cluster, members }: ServersProps) {
   const versions = versionsOf(nodes.items);
   const upgrade = usePolled<UpgradeOverview>(upgradePath, 10_000).value?.upgrade;
   const metrics = usePolled<{ readonly items: readonly UsageOfNode[] }>("/apis/metrics.k8s.io/v1beta1/nodes", 10_000);
+  // The forecast response also has the data from which each server's replication lag is computed.
   const { value: forecast } = usePolled<Forecast>(legacyForecastPath, 10_000);
   const membersWithoutNode = members.value?.members.filter(
     ({ name }) => !nodes.items.some(({ metadata }) => metadata.name === name),
@@ -144,6 +145,7 @@ function Pods({ apps, node, chosen, choose }: PodsProps) {
 interface RoleProps {
   readonly members: Members | undefined;
   readonly name: string;
+  /** The number of changes by which this member is behind. */
   readonly lag?: number | undefined;
 }
 

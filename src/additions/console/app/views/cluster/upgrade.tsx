@@ -28,8 +28,8 @@ const requestUpgrade = (request: object) =>
 export function UpgradePage({ nowMs }: ViewProps) {
   const versions = versionsOf(useNodes().items);
   const { value, failure } = usePolled<UpgradeOverview>(upgradePath, 2000);
-  // The upgrade that this page started, and the ID of the upgrade before it (`replaces`). It is displayed until polling
-  // returns the new upgrade, because the server may restart before the next poll.
+  // The upgrade that this page started. It is displayed for as long as polling still returns the previous upgrade
+  // (`previousId`), because the server may restart before the next poll.
   const [startedUpgrade, setStartedUpgrade] = useState<{
     readonly upgrade: Upgrade;
     readonly replaces: string | undefined;
@@ -48,6 +48,7 @@ export function UpgradePage({ nowMs }: ViewProps) {
     if (await confirmAction({ title: text.rollbackTitle(version), text: text.rollbackText, verb: text.rollback }))
       await rollbackAction.run(() => begin({ rollback: true, skipBackup: upgrade?.backup === undefined }));
   };
+  // An `Upgrade` without an archive is a rollback. A rollback can be repeated if it failed or skipped a node.
   const canRollBack =
     upgrade?.archive !== undefined || upgrade?.phase === "failed" || upgrade?.nodes.some(({ skipped }) => skipped);
   const hasChangedNodes = upgrade?.nodes.some(({ state }) => state === "done" || upgrade.archive === undefined);

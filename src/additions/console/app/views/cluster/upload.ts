@@ -7,8 +7,8 @@ import { strings } from "./strings.ts";
 const messages = strings.upgrade;
 
 /**
- * Computes and returns the archive's SHA-256 checksum. Throws if it differs from the pasted checksum, or from the
- * checksum in the SHA256SUMS file `sums`.
+ * Computes and returns the archive's SHA-256 checksum. Throws if it differs from the checksum that the user pasted, or
+ * from the entry in `checksumFile` (a SHA256SUMS file).
  */
 export async function verifyArchive(archive: File, sums: File | undefined, pasted: string): Promise<string> {
   const { name, size } = archive;
@@ -41,6 +41,7 @@ export async function uploadArchives(
   onProgress: (fraction: number) => void,
 ) {
   const uploaded: { readonly sha256: string; readonly size: number }[] = [];
+  // The node that stores the upload. The first response names it, and later requests repeat that name.
   let node: string | undefined;
   for (const { file, sha256 } of archives) {
     // `keep` lists the archives that were already uploaded, so that the server does not delete them.

@@ -1,7 +1,4 @@
-/**
- * The page for browsing one backup. It lists the backup's namespaces, and the volumes, files and objects of the
- * selected namespace.
- */
+/** The page for browsing one backup. The user selects a namespace, and then sees its volumes, files and objects. */
 import { useState } from "preact/hooks";
 import { formatBytes } from "../../../../../lib/byte_size.ts";
 import type { BackupContentsSummary, FileListing } from "../../../../wherry_api/storage/data_api.ts";

@@ -14,7 +14,7 @@ const text = strings.key;
 const maxKeyBytes = 32 * 1024;
 
 export interface NewKey {
-  /** The private key, in the format of the encryption tool age. */
+  /** The private key, in the format that the `age` encryption tool uses. */
   readonly identity: string;
   /** The public key. */
   readonly recipient: string;

@@ -32,8 +32,8 @@ export function useQuery<T>(route: string, request: object): Result<T> {
 }
 
 /**
- * A backup's name and its decryption key. The key is undefined if the user has not entered one, which works if the
- * cluster stores the key.
+ * A backup's name and its decryption key. `key` is undefined until the user enters it. The user need not enter a key
+ * that the cluster stores.
  */
 export interface BackupAccess {
   readonly backup: string;

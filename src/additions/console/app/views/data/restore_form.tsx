@@ -21,7 +21,10 @@ interface RestoreFormProps {
   readonly cancel: () => void;
 }
 
-/** For each safety check that can be overridden, the text by which the server's error suggests the override. */
+/**
+ * When a safety check fails, the server's error suggests a flag that overrides the check. The form looks for these
+ * phrases in the error.
+ */
 const overrideHints = {
   allowMixed: "add --allow-mixed",
   allowSecondWriter: "add --allow-second-writer",
@@ -33,6 +36,7 @@ type ClaimPreview = RestorePreview["claims"][number];
 
 function describeClaimRestore(preview: ClaimPreview, path: string | undefined): string {
   const { name, isPath, action, time, oldData, pods, warnings } = preview;
+  // `isPath` is true for a bind mount or a host path. `oldData` describes what happens to the replaced data.
   const item = isPath ? name : `volume ${name}`;
   const actionText = action === "replace" ? text.replace(text.dataOf(item, path), oldData) : text[action](item);
   const notes = warnings.map((warning) => `Warning: ${warning}.`);
@@ -46,6 +50,8 @@ function describeClaimRestore(preview: ClaimPreview, path: string | undefined): 
 
 export function RestoreForm({ access, scope, cancel }: RestoreFormProps) {
   const { namespace, claim, path } = scope;
+  // The restore modes: "missing" restores only what no longer exists, "inPlace" replaces the current data, and "beside"
+  // restores a copy under a new name.
   const modes =
     claim === undefined
       ? { missing: text.missing, inPlace: text.namespaceInPlace, beside: text.namespaceBeside }

@@ -46,6 +46,7 @@ function initialValues(current: ScheduleSummary | undefined) {
 
 interface ScheduleFormProps {
   readonly current: ScheduleSummary | undefined;
+  /** True if the last backup failed because the earlier backups have vanished from the destination. */
   readonly hasVanished: boolean;
 }
 
@@ -55,8 +56,8 @@ function ScheduleForm({ current: polled, hasVanished }: ScheduleFormProps) {
   const [values, setValues] = useState(initialValues(scheduleAtOpen));
   const [createDirectory, setCreateDirectory] = useState(false);
   const [volumes, setVolumes] = useState(scheduleAtOpen?.volumes ?? true);
-  // `bindMounts` stays undefined until the user clicks its checkbox, so that saving does not add the setting to a
-  // schedule that an earlier release created.
+  // `bindMounts` stays undefined until the user clicks its checkbox. A schedule from an earlier Wherry version lacks
+  // this setting, and saving must not add it silently.
   const [bindMounts, setBindMounts] = useState<boolean>();
   const [acceptMissing, setAcceptMissing] = useState(false);
   const [key, setKey] = useState<NewKey>();
@@ -89,8 +90,8 @@ function ScheduleForm({ current: polled, hasVanished }: ScheduleFormProps) {
    */
   const requestOf = (latest: ScheduleSummary | undefined) => {
     const merged = withEdits(initialValues(latest ?? scheduleAtOpen), initialValues(scheduleAtOpen), values);
-    // The destination fields are valid only as a set, and so are the interval fields. If the user edited any field of a
-    // set, take the whole set from the form.
+    // The destination fields depend on each other, as do the interval fields. If the user edited any field in such a
+    // group, take the whole group from the form.
     const valuesForGroup = (...keys: readonly (keyof typeof values)[]) =>
       keys.some((name) => values[name] !== initialValues(scheduleAtOpen)[name]) ? values : merged;
     const { type, path, url, endpoint, region, accessKeyId, secret } = valuesForGroup(...destinationFields);

@@ -181,6 +181,7 @@ export const strings = {
     verb: "Restore",
     created: (objects: number) => `${count(objects, "object")} will be created`,
     unchanged: (objects: number) => `${count(objects, "existing object")} will not be changed`,
+    // The next four keys are the actions that a restore preview can report for a volume.
     create: (item: string) => `The ${item} is created with the backup's data.`,
     keep: (item: string) => `The ${item} keeps its current data.`,
     none: (item: string) => `The backup has no data for ${item}.`,

@@ -66,6 +66,10 @@ interface VolumeTableProps {
   readonly nowMs: number;
 }
 
+/**
+ * Lists volumes with their status. A volume has a `hold` while an operation, such as a restore, keeps pods from using
+ * it.
+ */
 export function VolumeTable({ volumes, appsOf, none, nowMs }: VolumeTableProps) {
   const [visibleVolumes, showMoreButton] = useShowMore(volumes, 100);
   if (volumes.length === 0)

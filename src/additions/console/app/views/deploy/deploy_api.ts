@@ -36,8 +36,8 @@ export const inspectFiles = (request: DeployRequest) => query<Inspection>("inspe
 const hazardIdsOf = (preview: Preview | undefined) => preview?.hazards.map(({ id }) => id) ?? [];
 
 /**
- * Requests a preview as if the user had confirmed every hazard (a risk, such as data loss, that needs confirmation).
- * Any problems that remain in the result cannot be overridden.
+ * Requests a preview as if the user had confirmed every hazard. A hazard is a risk, such as data loss, that blocks a
+ * deploy until its ID is listed in `allow`. Any problems that remain in the result cannot be overridden.
  */
 async function previewWithHazardsConfirmed<T>(
   action: string,
@@ -60,7 +60,7 @@ export const previewRollback = (request: ReleaseRollbackRequest) =>
 
 export const readReleaseLog = (request: ReleaseRequest) => query<ReleaseLog>("release-log", request);
 
-/** Returns the request fields that tell the server which preview, and which of its hazards, the user has confirmed. */
+/** Returns the request fields that confirm a preview: its digest and the IDs of its hazards. */
 export const confirmationOf = (preview: Preview) => ({ digest: preview.digest, allow: hazardIdsOf(preview) });
 
 export const applyFiles = async (request: DeployRequest, onEvents: (events: readonly ApplyEvent[]) => void) =>
@@ -73,7 +73,7 @@ export const applyFiles = async (request: DeployRequest, onEvents: (events: read
 export const savedFilesSecretPath = (namespace: string, name: string) =>
   pathOf("v1", "secrets", namespace, savedFilesSecret(name.replaceAll("_", "-")));
 
-/** Parses a key of the Secret as JSON. Undefined if the key is missing, or is not valid JSON. */
+/** Parses the value under `key` in the Secret as JSON. Returns undefined if the value is missing or malformed. */
 export function parseSavedJson({ data }: Store, key: string): unknown {
   try {
     return JSON.parse(decodeValue("Secret", data?.[key] ?? "") ?? "");

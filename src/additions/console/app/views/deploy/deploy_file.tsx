@@ -27,9 +27,11 @@ const { file: texts } = strings;
 const typingPauseMs = 600;
 
 /**
- * The page #/deploy/file, which deploys a Compose file or manifests. With the suffix /NAMESPACE/NAME, it edits the
- * files that an earlier deploy saved. With the further suffix /redeploy, it starts at the preview, and the pods are
- * replaced even if nothing has changed.
+ * The page that deploys a Compose file or manifests. It has three URLs:
+ * - #/deploy/file starts with an empty form.
+ * - #/deploy/file/NAMESPACE/NAME edits the files that an earlier deploy saved.
+ * - #/deploy/file/NAMESPACE/NAME/redeploy opens the preview directly. That deploy replaces the pods even if nothing has
+ *   changed.
  */
 export function DeployFile({ rest: [, savedNamespace = "", savedName, step], namespace, nowMs }: ViewProps) {
   const [saved, setSaved] = useState<FileForm>();
@@ -70,7 +72,7 @@ function FileFormView({ initial, readSaved, isRedeploy, nowMs, filter }: FileFor
   const showPreview = (recreate?: true) => {
     setProblems([]);
     void action.run(async () => {
-      // Another user may have deployed while the form was open.
+      // Merge the edits into the latest saved files, because another user may have deployed while the form was open.
       const latest = (await readSaved?.()) ?? base.current;
       const merged = rebaseForm(form, base.current, latest);
       base.current = latest;
@@ -97,8 +99,9 @@ function FileFormView({ initial, readSaved, isRedeploy, nowMs, filter }: FileFor
   };
   useEffect(() => void (isRedeploy && showPreview(true)), []);
   if (plan !== undefined) {
-    // If images must be built, the preview has placeholders for them and therefore always shows changes. Such a preview
-    // cannot tell whether the deploy would revert changes that were made in the cluster.
+    // Decide whether to warn that the deploy reverts changes made in the cluster. A redeploy's preview shows this
+    // directly, unless images must be built: their placeholders always appear as changes. In all other cases, use
+    // `isOutdated`.
     const reverts = plan.request.recreate && !plan.servicesToBuild?.length ? revertsChanges(plan.preview) : isOutdated;
     return <Review {...plan} reverts={reverts} nowMs={nowMs} back={() => setPlan(undefined)} />;
   }
@@ -112,7 +115,7 @@ function FileFormView({ initial, readSaved, isRedeploy, nowMs, filter }: FileFor
     if (position === undefined) return null;
     const show = () => {
       setSelected(position.index);
-      // The textarea shows that file after the next render.
+      // Wait for the next render, when the textarea contains the newly selected file.
       requestAnimationFrame(() => {
         const area = textarea.current;
         area?.focus();
@@ -187,7 +190,8 @@ function FileFormView({ initial, readSaved, isRedeploy, nowMs, filter }: FileFor
 }
 
 /**
- * Whether the saved files differ from the objects in the cluster. The check runs each time `readSaved` becomes defined.
+ * Returns whether the saved files differ from the objects in the cluster. Pass undefined to pause the check. It runs
+ * again when `readSaved` is next passed.
  */
 function useIsOutdated(readSaved: (() => Promise<FileForm>) | undefined): boolean {
   const [isOutdated, setOutdated] = useState(false);
@@ -203,8 +207,8 @@ function useIsOutdated(readSaved: (() => Promise<FileForm>) | undefined): boolea
 }
 
 /**
- * Asks the server which variables and files the project needs. Sends a request when typing pauses, and only one at a
- * time.
+ * Asks the server which variables and files the project needs. A request is sent when the user pauses typing. At most
+ * one request is in flight.
  */
 function useInspection(form: FileForm) {
   const [inspection, setInspection] = useState<Inspection>();

@@ -14,11 +14,15 @@ import { strings } from "./strings.ts";
 interface ProgressProps {
   readonly preview: Preview;
   readonly events: readonly ApplyEvent[];
-  /** A new preview of the changes that are still to be applied. Set only if the result of the deploy is unknown. */
+  /**
+   * A second preview, which lists the changes that have not been applied yet. Set only if the result of the deploy is
+   * unknown.
+   */
   readonly remaining: Preview | undefined;
   readonly isRunning: boolean;
   readonly nowMs: number;
   readonly back: () => void;
+  /** Replaces the default texts, for example on the rollback page. */
   readonly wording?: Readonly<Record<"running" | "succeeded" | "failed" | "back", string>>;
 }
 
@@ -28,6 +32,7 @@ export function Progress({ preview, events, remaining, isRunning, nowMs, back, w
   const isOk = outcomeOf(events);
   const errors = errorsOf(events);
   const buildLog = events.flatMap((event) => (event.type === "build" ? event.text : [])).join("");
+  // An "orphan" is an object that is no longer in the files but stays in the cluster, so it needs no change.
   const remainingCount = remaining?.changes.filter(
     ({ action }) => action !== "unchanged" && action !== "orphan",
   ).length;

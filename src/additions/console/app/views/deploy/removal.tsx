@@ -20,8 +20,9 @@ interface Removal {
   readonly subject: "app" | "project";
   readonly name: string;
   readonly request: RemovalRequest;
-  /** The Git source or Helm release that would re-create the apps, if any. */
+  /** The Git source that would re-create the apps, if any. */
   readonly source?: string | undefined;
+  /** The Helm release that would re-create the apps, if any. */
   readonly helm?: string | undefined;
   readonly domains: readonly string[];
 }
@@ -42,7 +43,8 @@ async function previewOption(baseRequest: RemovalRequest, volumes: boolean): Pro
 export async function confirmAndRemove(removal: Removal): Promise<void> {
   const { subject, name, request } = removal;
   const keepVolumes = await previewOption(request, false);
-  // If the preview with volumes fails, for example because the user may not delete PVCs, offer to delete only the app.
+  // Previewing the deletion of the volumes can fail, for example if the user may not delete PVCs. In that case, the
+  // only option is to keep the volumes.
   const trashVolumes = await previewOption(request, true).catch(() => keepVolumes);
   let chosen = trashVolumes;
   const text = (

@@ -28,7 +28,10 @@ interface ReviewProps extends Plan {
 }
 
 const { review: texts } = strings;
-/** The badge colour of each action. Changes are listed in the order of these keys. */
+/**
+ * The badge colour of each action. Changes are listed in the order of these keys. An "orphan" is an object that is no
+ * longer in the files but stays in the cluster.
+ */
 const tones = {
   delete: "bad",
   replace: "warning",

@@ -1,8 +1,9 @@
 /**
- * Starts a run (an operation such as an apply, which the server executes) and streams its events until it ends.
+ * Starts a run and streams its events until it ends. A run is an operation that the server executes, such as an apply
+ * or a rollback.
  *
- * Each run has an ID, with which the page reconnects. Disconnects are common if the browser runs on a node: every pod
- * start changes the node's IP addresses, and Chromium then aborts all requests.
+ * Each run has an ID, so that the page can reconnect to it. Disconnects are common if the browser is on a cluster node:
+ * every pod start changes the node's IP addresses, and Chromium then aborts all requests.
  */
 import { type ApplyEvent, deployPath, runParameter } from "../../../../deploy/route/protocol.ts";
 import { ApiFailure, call } from "../../api.ts";

@@ -9,7 +9,10 @@ import { strings } from "./strings.ts";
 interface VariablesProps {
   readonly variables: readonly Variable[];
   readonly values: Readonly<Record<string, string>>;
-  /** Whether the user can add variables. A Dockerfile does not declare the variables that its app needs. */
+  /**
+   * Whether the user can add variables. This is true for an app built from a Dockerfile, because a Dockerfile does not
+   * declare the variables that the app needs.
+   */
   readonly canAdd?: boolean | undefined;
   readonly set: (name: string, value: string) => void;
 }

@@ -21,14 +21,17 @@ import { strings } from "./strings.ts";
 interface ProjectHeaderProps {
   readonly project: Project;
   /**
-   * The Compose project's name, which may have underscores where the project's label has hyphens. Undefined for other
-   * kinds of project.
+   * The original name of a Compose project, such as "my_shop". `project.name` comes from a label, and would be
+   * "my-shop". Undefined for other kinds of project.
    */
   readonly exactName: string | undefined;
   readonly cronJobs: ClusterObjects["cronJobs"];
   readonly sources: readonly Source[];
   readonly saved: SavedFiles | undefined;
-  /** True once it is known how the project was deployed. The available actions depend on that. */
+  /**
+   * Whether the data on how the project was deployed has loaded. The buttons are disabled until then, because their
+   * actions depend on it.
+   */
   readonly isReady: boolean;
 }
 
@@ -73,6 +76,7 @@ export function ProjectHeader({ project, exactName, cronJobs, sources, saved, is
       followRun(shouldStop ? "stop" : "start", JSON.stringify({ namespace, project: exactName, allow }));
     setNotes([]);
     let events = await send();
+    // A hazard is a risk, such as data loss, that the user must confirm. `allow` lists the confirmed hazards.
     const hazards = hazardsOf(events);
     if (hazards.length > 0) {
       if (!(await confirmHazards(hazards, strings.startAnyway, settingsStrings.run.start))) return;
@@ -87,7 +91,8 @@ export function ProjectHeader({ project, exactName, cronJobs, sources, saved, is
       name,
       request: {
         namespace,
-        // Also delete the project's saved files and variables, and its deployment record.
+        // `forgets` makes the server also delete the project's saved files, its variables and its record of applied
+        // objects.
         forgets: true,
         ...(exactName ? { project: exactName } : { workloads: apps.map(workloadRef) }),
       },

@@ -48,14 +48,15 @@ function ProjectView({ project, cluster, nowMs }: ProjectProps & Pick<ViewProps,
   const origins = useOrigins(namespace);
   const appOrigins = apps.map((app) => originOf(origins, app));
   const sources = [...new Set(appOrigins.flatMap(({ source }) => source ?? []))];
-  // Each deploy stores a record of the objects it applied. A project that is grouped by namespace or label may span
-  // several records, and then has no single set of files to edit.
+  // Each deploy stores a record of the objects that it applied. If a project's apps are grouped only by namespace or
+  // label, they may belong to several records. Such a project has no single set of files to edit.
   const records = [...new Set(appOrigins.flatMap((origin) => origin.record ?? []))];
   const [record, otherRecord] = records;
   const releasesOf = useReleases(namespace);
   const hasReleases = records.some((one) => releasesOf(one.id).length > 0);
   const id = otherRecord ? undefined : record?.id;
   const isCompose = project.origin === "compose";
+  // Earlier Wherry versions stored no record, so their saved files must be looked up separately.
   const unrecordedId = useUnrecordedId(project, origins.loaded && !isCompose && !record && sources.length === 0);
   const savedFiles = useSavedFiles(isCompose ? project : (id ?? unrecordedId.id), sources.length === 0);
   const isLoaded = origins.loaded && unrecordedId.loaded && savedFiles.loaded;

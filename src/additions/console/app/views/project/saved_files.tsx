@@ -28,8 +28,9 @@ export interface SavedFiles {
 type SavedSecret = Store & { readonly metadata: { readonly labels?: Readonly<Record<string, string>> } };
 
 /**
- * Finds the name under which a project's files were saved, for apps that an earlier Wherry version deployed without a
- * deployment record. Looks for the apps in the object list of each saved-files Secret.
+ * Finds the namespace and name of a project's saved files, if an earlier Wherry version deployed the project. Those
+ * versions stored no deployment record, which normally provides the name. Each Secret with saved files lists the
+ * objects that were deployed, so this searches those lists for the project's apps.
  */
 export function useUnrecordedId({ namespace, apps }: Project, isEnabled: boolean) {
   const path = isEnabled ? `${pathOf("v1", "secrets", namespace)}?labelSelector=${savedFilesLabel}` : undefined;

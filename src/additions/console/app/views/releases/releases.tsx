@@ -14,7 +14,7 @@ import { useReleases } from "./use_releases.ts";
 
 const tones = { deployed: "good", failed: "bad", unfinished: "warning" } as const;
 
-/** Returns the number of the release that a rollback restored, or else the release's own number. */
+/** Returns the release's number. For a rollback, returns the number of the restored release instead. */
 const originalReleaseNumber = ({ restores, number }: Release) => restores ?? number;
 
 function canRestore(release: Release, current: Release | undefined): boolean {
@@ -24,13 +24,17 @@ function canRestore(release: Release, current: Release | undefined): boolean {
 }
 
 interface ReleasesProps {
+  /** Identifies a deployment: a Compose project or a named set of manifests, not a Kubernetes Deployment. */
   readonly id: DeploymentId;
   /** Whether the card's title includes the deployment's name. Set it if the page shows several deployments. */
   readonly showsName?: boolean;
   readonly nowMs: number;
 }
 
-/** A card with the releases of a Compose project or of named manifests. Renders nothing if there are none. */
+/**
+ * A card that lists a deployment's releases. Each release records one deploy or rollback. Renders nothing if there are
+ * no releases.
+ */
 export function Releases({ id, showsName, nowMs }: ReleasesProps) {
   const releases = useReleases(id.namespace)(id);
   const [current] = appliedReleases(releases);

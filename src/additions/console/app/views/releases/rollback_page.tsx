@@ -40,6 +40,7 @@ export function RollbackPage({ rest, rest: [namespace = "", type, name = "", num
 
 function RollbackForm({ target, nowMs }: { readonly target: ReleaseRequest; readonly nowMs: number }) {
   const [request, setRequest] = useState<ReleaseRollbackRequest>(target);
+  // `source` names the Git source that the rollback would pause, if there is one.
   const [{ preview, problem, source }, setResponse] = useState<RollbackPreview>({});
   const [events, setEvents] = useState<readonly ApplyEvent[]>();
   const { run, isBusy, failure } = useAction();

@@ -5,6 +5,7 @@ export const strings = {
   release: (number: number) => `Release ${number}`,
   outcomes: { deployed: "Deployed", failed: "Failed", unfinished: "Not finished" },
   restores: (number: number) => `rollback to ${number}`,
+  // Labels for where a deploy was started.
   via: new Map([
     ["cli", "command line"],
     ["git", "Git"],
@@ -45,6 +46,7 @@ export const strings = {
     },
     checking: "Checking…",
     cancel: "Cancel",
+    // The remaining strings replace the default wording of the shared `Changes` and `Progress` components.
     nothing: "The cluster already matches this release.",
     orphans: "Objects that the release does not have keep running, unless you remove them under Options.",
     running: "Rolling back, and waiting for the pods… This continues if you close the page.",

@@ -23,6 +23,7 @@ interface Draft {
   readonly host: string;
   /** Undefined until the user has typed a port. */
   readonly port?: string;
+  /** The source of the certificate: "auto" (Let's Encrypt), "internal" (the cluster CA), "own" (the user) or "none". */
   readonly issuer: keyof typeof texts.issuers;
   /** The name of an existing TLS Secret. Empty if the user pastes a certificate instead. */
   readonly secretName: string;

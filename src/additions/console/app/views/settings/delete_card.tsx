@@ -8,6 +8,9 @@ import { strings } from "./strings.ts";
 
 const { deletion: texts } = strings;
 
+/**
+ * A card with a button that deletes the app. `managers` names the app's Git source, Helm release and Compose project.
+ */
 export function DeleteCard({ app, managers }: { readonly app: App; readonly managers: Managers }) {
   const { run, isBusy, failure } = useAction();
   const request = { namespace: app.namespace, workloads: [workloadRef(app)] };

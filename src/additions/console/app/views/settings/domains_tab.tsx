@@ -48,6 +48,7 @@ export function DomainsTab({ app, cluster, nowMs }: AppTabProps) {
   const { run, failure } = useAction();
   const domains = domainsOf(app).map((domain) => {
     const name = tlsSecretName(domain.ingress, domain.host);
+    // `secret` is null if the Secret does not exist, and undefined if the Secrets have not been loaded.
     const secret = secrets.loaded
       ? (secrets.items.find(({ metadata }) => metadata.name === name)?.metadata ?? null)
       : undefined;
@@ -172,6 +173,7 @@ async function removeDomain(app: App, { host, ingress }: Domain): Promise<void> 
     const { uid, resourceVersion } = latest.metadata;
     const spec = withoutDomain(app, latest, host);
     if (spec !== undefined) return mergePatch(path, { metadata: { resourceVersion }, spec });
+    // The Ingress serves nothing else, so delete it.
     const body = { apiVersion: "v1", kind: "DeleteOptions", preconditions: { uid, resourceVersion } };
     return applyChange({ method: "DELETE", path, contentType: "application/json", body });
   });

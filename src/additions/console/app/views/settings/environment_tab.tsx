@@ -45,6 +45,8 @@ function Environment({ app }: { readonly app: App }) {
     name: container.name,
     variables: variablesOf(container, stores.storeOf),
   }));
+  // A Secret or ConfigMap is never edited in place here: the changed values go into a new copy. List the originals for
+  // a notice, except for the app's own earlier copies (APP-env-*).
   const sourcesToCopy = edits.flatMap(({ container, name, value }) => {
     const { source } =
       containerVariables.find((one) => one.name === container)?.variables.find((one) => one.name === name) ?? {};
@@ -52,6 +54,7 @@ function Environment({ app }: { readonly app: App }) {
       ? []
       : `${source.kind} ${source.name}`;
   });
+  // A variable from `envFrom` has no `entry` in `env`. Editing such a variable adds an entry that overrides it.
   const overrides = edits.filter(({ entry, isNew }) => entry === undefined && !isNew).map(({ name }) => name);
   return (
     <>

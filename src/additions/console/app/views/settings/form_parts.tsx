@@ -1,4 +1,4 @@
-/** Components that are shared by the forms for environment variables, Secret and ConfigMap keys, and containers. */
+/** Components shared by the settings forms. */
 import type { ComponentChildren } from "preact";
 import { useEffect, useState } from "preact/hooks";
 import { Failure } from "../../components.tsx";
@@ -8,8 +8,8 @@ import { strings } from "./strings.ts";
 const { value: texts } = strings;
 
 /**
- * Input attributes that turn off text assistance, because a browser's spell checker may send the text to a cloud
- * service.
+ * Input attributes that turn off autocomplete, automatic capitalization and spell checking. A browser's spell checker
+ * may send the text to a cloud service.
  */
 export const noTextAssistance = { autocomplete: "off", autocapitalize: "off", spellcheck: false } as const;
 
@@ -20,6 +20,7 @@ interface ValueRowProps {
   /** The text to show if `value` is undefined. */
   readonly placeholder?: string;
   readonly isMasked: boolean;
+  /** The kind of unsaved change to this row. Undefined if the row is unchanged. */
   readonly state: keyof typeof texts.states | undefined;
   /** Undefined if the value cannot be changed. */
   readonly change: ((value: string) => void) | undefined;
@@ -85,8 +86,9 @@ export function ValueRow({ name, note, value, placeholder, isMasked, state, chan
 }
 
 interface AddRowProps {
+  /** Returns an error message, or undefined if the name is valid. */
   readonly problemOf: (name: string) => string | undefined;
-  /** If set, the form has a "Secret" checkbox. This function provides its default state. */
+  /** Returns the default state of the "Secret" checkbox. The form has that checkbox only if this function is given. */
   readonly suggestsSecret?: (name: string, value: string) => boolean;
   readonly add: (name: string, value: string, isSecret: boolean) => void;
 }
@@ -144,12 +146,10 @@ export function AddRow({ problemOf, suggestsSecret, add }: AddRowProps) {
 }
 
 interface SaveBarProps {
-  /** The number of unsaved changes. */
   readonly count: number;
-  /** The label of the Save button. */
   readonly verb: string;
   readonly action: ReturnType<typeof useAction>;
-  /** The result of the last save. */
+  /** The message to show after a successful save. */
   readonly outcome: string | undefined;
   readonly isValid?: boolean;
   readonly save: () => Promise<unknown>;

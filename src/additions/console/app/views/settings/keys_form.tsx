@@ -33,6 +33,7 @@ export interface KeysFormProps extends StoreName {
 interface Draft {
   /** The object as it was when the user began editing. */
   readonly base: Store;
+  /** The new value of each edited key. A value of undefined removes the key. */
   readonly edits: ReadonlyMap<string, string | undefined>;
 }
 
@@ -76,6 +77,8 @@ export function KeysForm({ kind, name, namespace, app }: KeysFormProps) {
         setOutcome(rolloutTiming === "now" ? texts.savedAndRestarted : strings.saved[rolloutTiming]);
     } catch (error) {
       if (!isSaved) throw error;
+      // The values were saved, but the restart failed. Show the error through `restartAction`, because the save bar is
+      // now hidden.
       await restartAction.run(() =>
         Promise.reject(new Error(texts.notRestarted(error instanceof Error ? error.message : `${error}`))),
       );

@@ -6,8 +6,11 @@ import { useOrigins } from "../../origins.ts";
 import { Notice } from "../../ui/index.ts";
 import { strings } from "./strings.ts";
 
+/** The names of the Git source, Helm release and Compose project that manage an app. */
 export interface Managers {
-  /** The Git source's name. Undefined if there is none, or if the user may not list sources. */
+  /**
+   * The name of the Git source that deploys the app. Undefined if there is none, or if the user may not list sources.
+   */
   readonly source: string | undefined;
   readonly helm: string | undefined;
   readonly project: string | undefined;

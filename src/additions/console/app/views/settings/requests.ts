@@ -54,7 +54,10 @@ export interface NewObject {
   readonly body: { readonly metadata: { readonly name: string } };
 }
 
-/** Creates the objects, then calls `finish`. If the server rejects a step, the created objects are deleted again. */
+/**
+ * Creates the objects, then calls `afterCreate`. If the server rejects any of these requests, the objects created so
+ * far are deleted.
+ */
 export async function createAll(namespace: string, objects: readonly NewObject[], finish?: () => Promise<void>) {
   const created: NewObject[] = [];
   try {
@@ -65,7 +68,8 @@ export async function createAll(namespace: string, objects: readonly NewObject[]
     }
     await finish?.();
   } catch (error) {
-    // Keep the objects after a lost response or a timeout. The last step may have succeeded, and may need them.
+    // Keep the objects after a lost response (status 0) or a server error. The last request may have succeeded anyway,
+    // so the objects may be in use.
     const isUncertain = error instanceof ApiFailure && (error.status === 0 || error.status >= 500);
     for (const { resource, body } of isUncertain ? [] : created)
       await applyChange(changeRequestOf({ verb: "delete" }, resource, { namespace, name: body.metadata.name })).catch(

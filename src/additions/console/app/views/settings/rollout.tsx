@@ -20,15 +20,18 @@ interface Rollout {
   readonly patch: (latest: Workload) => Patch;
   /** The objects to create before the patch is applied. */
   readonly objects?: readonly NewObject[];
-  /** The confirmation to show. If omitted, the user is asked only if the rollout would endanger a volume. */
+  /**
+   * The confirmation dialog to show. Without it, the user is asked only if old and new pods would write to the same
+   * volume.
+   */
   readonly question?: { readonly title: string; readonly text: string; readonly verb: string };
   /** Runs after the user has confirmed, and before the change is applied. */
   readonly before?: () => Promise<void>;
 }
 
 /**
- * Asks for confirmation if needed, and applies the change. Returns a value that says when the change takes effect, such
- * as "now" or "nextStart", or undefined if the user cancels.
+ * Asks for confirmation if needed, and applies the change. The result says when the change takes effect, such as "now"
+ * or "nextStart". It is undefined if the user cancels.
  */
 export async function rollOut(app: App, { patch, objects = [], question, before }: Rollout) {
   const workload = await readWorkload(app);

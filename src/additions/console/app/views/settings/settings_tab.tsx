@@ -60,6 +60,7 @@ function RunCard({ app, stopped }: { readonly app: App; readonly stopped: boolea
   const [outcome, setOutcome] = useState<string>();
   const { run, isBusy, failure } = useAction();
   const resource = resourceOf(app.typeName);
+  // The console actions, such as "scale" and "restart", that this resource supports through a PATCH request.
   const verbs = verbsOf(resource, ["patch"]);
   const autoscalers = usePolled<Autoscalers>(
     verbs.includes("scale") ? pathOf("autoscaling/v2", "horizontalpodautoscalers", app.namespace) : undefined,

@@ -4,8 +4,8 @@ import { pathOf, withoutQuorum } from "../../model/paths.ts";
 import { pluralOf, type Store, type StoreName } from "../../model/settings/entries.ts";
 
 /**
- * Loads the named Secrets and ConfigMaps ("stores"). Each is read by name, because a user may be allowed to get a
- * Secret but not to list Secrets.
+ * Loads the given Secrets and ConfigMaps. Each is read by name, because a user may be allowed to get a Secret but not
+ * to list Secrets.
  */
 export function useStores(namespace: string, names: readonly StoreName[]) {
   const pathOfStore = ({ kind, name }: StoreName) => pathOf("v1", pluralOf(kind), namespace, name);

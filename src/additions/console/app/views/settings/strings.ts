@@ -7,6 +7,7 @@ export const strings = {
   discard: "Discard",
   cancel: "Cancel",
   unsaved: (count: number) => `${count} unsaved ${count === 1 ? "change" : "changes"}`,
+  // The message after a save, keyed by when the change takes effect.
   saved: {
     now: "Saved. The app is restarting. To undo the change, roll back under History.",
     nextStart: "Saved. The change applies when the app next starts.",
@@ -74,6 +75,7 @@ export const strings = {
     files: "Mounted Secrets and ConfigMaps",
     edit: "Edit",
   },
+  // The form that edits the keys of a Secret or a ConfigMap.
   keys: {
     none: "There are no keys.",
     badKey: 'Use only letters, digits, "-", "_" and "."',
@@ -100,6 +102,7 @@ export const strings = {
     none: "None",
     hint: "A request is reserved on the node, and a limit is the maximum. Enter CPU in cores (0.5), and memory with a unit (256Mi).",
   },
+  // The card for scaling, restarting, stopping and starting the app.
   run: {
     title: "Run",
     replicas: "Replicas",

@@ -26,6 +26,7 @@ export function Variables({ app, container, title, variables, edits, setEdits }:
   const [isPasting, setPasting] = useState(false);
   const canEdit = isEditable(app.typeName);
   const findVariable = (name: string) => variables.find((one) => one.name === name);
+  // Returns `currentEdits` with one variable set to `value`. A value of undefined removes the variable.
   const withValue = (
     currentEdits: readonly VariableEdit[],
     name: string,
@@ -35,8 +36,8 @@ export function Variables({ app, container, title, variables, edits, setEdits }:
     const variable = findVariable(name);
     const otherEdits = currentEdits.filter((one) => one.name !== name);
     if (value !== undefined && value === variable?.value) return otherEdits;
-    // Update the existing edit instead of replacing it, because it holds the original entry, which is needed to detect
-    // a concurrent change.
+    // Change only the value of an existing edit. The edit also holds the variable's original `env` entry, which is
+    // needed to detect a concurrent change.
     const existingEdit = currentEdits.find((one) => one.name === name);
     if (existingEdit !== undefined) return currentEdits.map((one) => (one === existingEdit ? { ...one, value } : one));
     const kind = variable?.kind ?? (isSecret ? "Secret" : "plain");
@@ -81,6 +82,7 @@ export function Variables({ app, container, title, variables, edits, setEdits }:
         {rows.map((variable) => {
           const { name, kind, entry } = variable;
           const edit = edits.find((one) => one.name === name);
+          // A variable without an `entry` in `env` comes from `envFrom`, so an edit overrides its Secret or ConfigMap.
           const overriddenSource = edit && entry === undefined ? variable.source : variable.overrides;
           return (
             <ValueRow
@@ -128,8 +130,8 @@ function PasteForm({ paste }: { readonly paste: (values: Readonly<Record<string,
   const submit = (event: SubmitEvent) => {
     event.preventDefault();
     void run(async () => {
-      // Reject undefined variables. Compose would substitute an empty string, which would silently truncate a password
-      // that contains a dollar sign.
+      // Reject a $NAME reference to an undefined variable. Compose replaces such a reference with an empty string,
+      // which would silently truncate a password like "abc$def".
       const unset = (name: string) => {
         throw new Error(texts.unset(name));
       };

@@ -17,8 +17,9 @@ const inspectionKeyOf = ({ url, ref, path, profiles, name, namespace, buildsName
   JSON.stringify([url, ref, path, profiles, name, namespace, buildsNamedImages]);
 
 /**
- * The form for adding a Git source. The first submit inspects the repository, and the second one deploys it.
- * `namespace` is the console's namespace filter, and the default for manifests without a namespace.
+ * The form for adding a Git source (a repository that the cluster deploys from). The first submit inspects the
+ * repository, and the second submit deploys it. `namespace` is the one selected in the console. It is the default for
+ * manifests that specify none.
  */
 export function AddSource({ namespace }: { readonly namespace: string | undefined }) {
   const text = strings.form;
@@ -28,6 +29,7 @@ export function AddSource({ namespace }: { readonly namespace: string | undefine
   const { run, isBusy, failure } = useAction();
   const key = inspectionKeyOf(form.values);
   const inspection = lastInspection?.key === key ? lastInspection.result : undefined;
+  // `detected` is the type of project found in the repository: "compose", "dockerfile" or "manifests".
   const isDetected = inspection?.detected !== undefined;
   const hasSettings = isDetected && inspection.detected !== "manifests";
   const submit = (event: SubmitEvent) => {

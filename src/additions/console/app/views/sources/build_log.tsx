@@ -18,7 +18,10 @@ interface BuildCardProps {
   readonly nowMs: number;
 }
 
-/** Shows a Git source's running or last build. Pass the build's ID as `key`, so that a new build resets the log. */
+/**
+ * Shows the latest build of a Git source, which may still be running. Pass the build's ID as `key`, so that a new build
+ * resets the log.
+ */
 export function BuildCard({ source, build, nowMs }: BuildCardProps) {
   const { build: texts } = strings;
   const { state, commit, services, startedAt, retryAt } = build;
@@ -55,6 +58,7 @@ function useBuildLog(source: string, { id, state }: SourceBuild) {
       setLog({ text, offset });
       return page.isRunning || page.text !== "";
     };
+    // Shows the error. Returns true if polling should continue. Status 0 means that there was no response.
     const shouldRetry = (error: unknown) => {
       const cause = error instanceof ApiFailure ? error : new ApiFailure(0, String(error));
       setFailure(cause);

@@ -10,7 +10,7 @@ export function requestSource(method: string, path: readonly string[], body: obj
   return read<Source>(sourcePath(...path), { method, body: JSON.stringify(body) });
 }
 
-/** Reads the repository and reports what a source would deploy, without storing anything. */
+/** Asks the server what it would deploy from a Git repository. Nothing is stored. */
 export const inspectSource = (source: NewSource) =>
   read<SourceInspection>(sourceInspectionPath, { method: "POST", body: JSON.stringify(source), isRead: true });
 

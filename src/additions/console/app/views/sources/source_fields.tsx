@@ -33,7 +33,7 @@ export function useSourceForm(stored: SourceForm) {
 
 interface SourceFieldsProps {
   readonly form: ReturnType<typeof useSourceForm>;
-  /** Set when an existing source is edited. */
+  /** The source that is being edited. Undefined in the "add" form. */
   readonly source?: Source;
   /** Additional fields under "More options". */
   readonly children?: ComponentChildren;

@@ -22,7 +22,10 @@ import { ago, CommitLine, Commits, StateBadge, StateNotice, useRollback } from "
 import { strings } from "./strings.ts";
 import { CommitStatusCard, WebhookCard } from "./webhook.tsx";
 
-/** The page of one Git source, at #/sources/NAME. The suffix /edit opens its settings. */
+/**
+ * The page of one Git source (a repository that the cluster deploys from), at #/sources/NAME. The suffix /edit opens
+ * its settings.
+ */
 export function SourcePage({ rest: [name = "", step], cluster, nowMs }: ViewProps) {
   const { value: source, failure, refresh } = usePolled<Source>(sourcePath(name), 1500);
   const action = useAction();
@@ -44,6 +47,7 @@ export function SourcePage({ rest: [name = "", step], cluster, nowMs }: ViewProp
     if ((await confirmAction(question)) && (await action.run(() => requestSource("DELETE", [name]))))
       location.hash = back.href;
   };
+  // Hazards are risks, such as data loss, that a user must approve before the commit is deployed.
   const { commit, hazards } = source.status.error ?? {};
   const approve = async () => {
     const takeOverFields = hazards && (await confirmHazards(hazards)) && (await confirmTakeOver(source));
@@ -131,7 +135,7 @@ function SourceApps({ source, cluster }: { readonly source: Source } & Pick<View
   );
 }
 
-/** Lists the releases, or the applied commits if the source has no releases that the user may read. */
+/** Lists the source's releases. Falls back to the applied commits if no releases are visible to the user. */
 function History({ source, nowMs }: { readonly source: Source; readonly nowMs: number }) {
   const { deployment, history } = source.status;
   const releases = useReleases(source.namespace)(deployment);
@@ -230,8 +234,9 @@ function TextList({ items }: { readonly items: readonly string[] }) {
 }
 
 /**
- * A source deploys with the permissions of one user. If that is not the current user, asks whether to switch it to the
- * current user. Returns the request's `takeOver` field, or undefined if the user declines.
+ * Asks the current user to confirm taking over the source, unless it already runs as that user. After a takeover, the
+ * source deploys with the current user's permissions. Returns the request's `takeOver` field, or undefined if the user
+ * declines.
  */
 async function confirmTakeOver({ user }: Source): Promise<{ readonly takeOver: boolean } | undefined> {
   const takeOver = (await whoAmI()) !== user;

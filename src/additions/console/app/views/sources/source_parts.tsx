@@ -60,7 +60,7 @@ export function SourceLine({ source }: { readonly source: Source }) {
 
 interface StateNoticeProps {
   readonly source: Source;
-  /** Shown if a commit waits for approval (default: a link to the source's page). */
+  /** The approval control, shown while a commit waits for approval (default: a link to the source's page). */
   readonly children?: ComponentChildren;
 }
 
@@ -81,6 +81,7 @@ export function StateNotice({ source: { name, pausedBy, state, status }, childre
         <div class="source-message">{rollouts.map((one) => `${one.object.name}: ${one.message}`).join("\n")}</div>
       </Notice>
     ) : null;
+  // `hazards` are risks, such as data loss, that a user must approve before the commit is deployed.
   const { commit, hazards, reason, message, logLines = [] } = error;
   const title = hazards ? strings.waiting : (failureTitles.get(reason) ?? strings.rejected);
   return (
@@ -123,7 +124,8 @@ export function CommitLine({ commit }: { readonly commit: Pick<Commit, "id" | "s
 }
 
 /**
- * Formats a timestamp as an age. The age is clamped to zero, because the server's clock may be ahead of the browser's.
+ * Formats a timestamp as an age. A future timestamp counts as now, because the server's clock may be ahead of the
+ * browser's.
  */
 export function ago(time: string | undefined, nowMs: number): string {
   return time === undefined ? strings.never : strings.ago(ageOf(time, Math.max(nowMs, Date.parse(time))));

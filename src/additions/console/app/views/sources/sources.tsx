@@ -14,8 +14,9 @@ export function Sources(props: ViewProps) {
 }
 
 /**
- * Shows the commit that is running. Only a paused source is checked for a rollback, because that check needs a watch,
- * and a manual rollback pauses the source.
+ * Shows the commit that is running. After a manual rollback, this is not the last applied commit. `DeployedCommit`
+ * handles that case, but opens a watch. It is needed only for paused sources, because a manual rollback pauses the
+ * source.
  */
 function ListedCommit({ source }: { readonly source: Source }) {
   const { applied } = source.status;

@@ -121,6 +121,7 @@ export const strings = {
     storedVariables: (names: string) => `Stored: ${names}. Enter NAME=value to change one, or NAME- to remove it.`,
     private: "Private repository",
     stored: "Stored. Leave it empty to keep it.",
+    // The label and the hint of each credential field.
     credentials: {
       username: ["User name", "Only if the server requires one with the token."],
       token: ["Access token", "Read access is enough."],

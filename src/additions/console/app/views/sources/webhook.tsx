@@ -21,6 +21,7 @@ export function WebhookCard({ source: { name, webhook, spec }, nowMs, onChanged 
   const { webhook: texts } = strings;
   const [setup, setSetup] = useState<WebhookSetup>();
   const { run, isBusy, failure } = useAction();
+  // Enables the webhook if necessary, and shows its URL and secret.
   const show = async (change: WebhookChange = {}) =>
     setSetup(await read<WebhookSetup>(sourcePath(name, "webhook"), { method: "POST", body: JSON.stringify(change) }));
   const rotate = async () => {

@@ -11,7 +11,7 @@ const oneOf = fc.constantFrom;
 const joinedRepeats = (parts: fc.Arbitrary<string>, minLength: number, maxLength: number) =>
   fc.array(parts, { minLength, maxLength }).map((all) => all.join(""));
 const concat = (...parts: fc.Arbitrary<string>[]) => fc.tuple(...parts).map((all) => all.join(""));
-/** Generates the annotations in one of every `rarity` cases, and no annotations otherwise. */
+/** Generates the annotations with a probability of 1 / `rarity`, and no annotations otherwise. */
 const sometimes = (rarity: number, annotations: fc.Arbitrary<Annotations>) =>
   fc.oneof({ arbitrary: fc.constant<Annotations>({}), weight: rarity - 1 }, { arbitrary: annotations, weight: 1 });
 /** Generates a group of related annotations. The first is always present, and the others are optional. */

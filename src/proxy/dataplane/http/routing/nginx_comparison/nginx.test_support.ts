@@ -142,7 +142,7 @@ export async function withNginx(
     await new Promise<void>((resolve, reject) => {
       nginx.stderr.on("data", (chunk) => {
         log += chunk;
-        // nginx logs its limits after it has opened its sockets.
+        // nginx logs its resource limits after it has opened its sockets, so this log line means that it is ready.
         if (log.includes("getrlimit")) resolve();
       });
       exited.then(() => reject(new Error(`nginx exited: ${log}`)), reject);

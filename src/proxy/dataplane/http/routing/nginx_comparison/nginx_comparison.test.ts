@@ -36,8 +36,8 @@ interface Case {
 const canDenyWithStatus = ({ annotations }: Site, status: number) =>
   (status === 401 && "auth-type" in annotations) || (status === 403 && "allowlist-source-range" in annotations);
 /**
- * Whether another route's access control may apply, because the path is ambiguous or a regular expression may shadow
- * that route.
+ * Whether Wherry may also apply another route's access control to the request. That happens if the path is ambiguous,
+ * or if a regular expression shadows the other route.
  */
 const mayInheritAccessControl = ({ sites, request }: Case) =>
   /[\\;]|\/\/|\/\.|%(?:2[35ef]|3[bf]|5c)/i.test(pathOf(request.target)) || sites.some(({ path }) => path.includes("("));
@@ -78,7 +78,8 @@ const intendedDifferences: Readonly<Record<string, (testCase: Case) => boolean>>
   "escapes in a redirect": (testCase) => {
     const { sites, path = "", ours: wherry, theirs: nginx } = testCase;
     if (!sites.some(redirectsToDecodedPath) || encodePath(path) === path) return false;
-    // nginx copies a decoded line break into its response, which ends the header.
+    // nginx copies a decoded line break into the Location header, which truncates the header. So the two locations
+    // cannot be compared.
     if (/[\r\n]/.test(path)) return wherry.location !== undefined && wherry.status === nginx.status;
     return differsOnlyInLocation(testCase, (location) => percentDecoded(percentDecoded(withPlainHost(location))));
   },
